@@ -31,6 +31,8 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("Watch the messages of one peer", "bgp dump --peer tor-1"),
     ("Record all messages for a minute", "bgp dump --mrt --duration 60 --file messages.mrt"),
     ("Print a recording", "bgp dump --read messages.mrt"),
+    ("Reset one node's session with a router", "bgp reset tor-1 --node node-1"),
+    ("Send all routes again, after a change of the router's filter", "bgp reset tor-1 --soft"),
     ("Compare a node's BIRD with the plan of its speaker", "bgp takeover --node node-1 --output json"),
     ("Find the route from a node to a pod", "explain-route 10.244.2.7 --node node-1"),
     ("Show how many routes would be removed", "remove-routes --dry-run"),

@@ -258,6 +258,8 @@ fn ignored_flags(command: &Command, invocation: &Invocation) -> &'static [&'stat
         && invocation.socket_given
     {
         &["kubeconfig", "context", "namespace", "selector"]
+    } else if matches!(command, Command::Bgp { command: BgpCommand::Reset(_), .. }) && invocation.socket_given {
+        &["kubeconfig", "context", "namespace", "selector", "node"]
     } else if matches!(command, Command::RemoveRoutes(_)) {
         &["socket", "output"]
     } else if matches!(command, Command::Migrate(_)) {
@@ -311,6 +313,7 @@ fn dispatch(
                 BgpCommand::Summary => bgp::summary(speakers, printer),
                 BgpCommand::Peers { name } => bgp::peers(speakers, name.as_deref(), printer),
                 BgpCommand::Routes(args) => bgp::routes(speakers, &args, printer),
+                BgpCommand::Reset(args) => bgp::reset(speakers, &args, printer),
                 BgpCommand::Takeover => bgp::takeover(speakers, printer),
                 BgpCommand::Fib => routes::fib(speakers, printer),
                 BgpCommand::Dump(args) => bgp::dump(speakers, &args, None),

@@ -111,7 +111,9 @@ impl InForce {
         }
 
         let Some(in_force) = &mut self.config else {
-            let has_routes = routing.route_distribution.is_some() || routing.calico.is_some();
+            let has_routes = routing.route_distribution.is_some()
+                || routing.calico.is_some()
+                || routing.peers.values().any(|peer| peer.options.advertise_node_address);
             if !has_routes {
                 routing.peers.clear();
             }

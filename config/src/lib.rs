@@ -65,8 +65,8 @@ pub use address_pool::{covers, is_older_form, legacy_beside_resources};
 pub use addresses::AddressRange;
 pub use bgp::{
     Administrator, AdvertisementOptions, Bfd, BfdProfile, BgpAdvertisement, Community, CommunityError, Conflict,
-    ExtendedCommunity, ExtendedCommunityError, Password, Peer, PeerEndpoint, PeerOptions, PeerSet, RemoteAsn, Timers,
-    UncarriedFamily,
+    ExtendedCommunity, ExtendedCommunityError, OriginAttributes, Password, Peer, PeerEndpoint, PeerOptions, PeerSet,
+    RemoteAsn, Timers, UncarriedFamily,
 };
 use calico::Calico;
 pub use change::{check_deletion, new_problems};

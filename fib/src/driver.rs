@@ -31,7 +31,7 @@ use tokio_util::task::TaskTracker;
 
 pub use self::bridge::{create_bridge, remove_bridge, remove_bridge_address, set_bridge_mac};
 pub use self::competing_routes::CompetingRoutes;
-pub use self::kernel::{NetlinkKernel, read_fib, read_return_gateways};
+pub use self::kernel::{NetlinkKernel, read_fib, read_return_gateways, remove_preferred_source};
 pub use self::link_attributes::{alias, received_packets, set_alias};
 pub use self::listing::{list_routes, list_rules};
 pub use self::local_route::LocalRoutes;

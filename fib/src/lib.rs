@@ -29,6 +29,7 @@ pub mod memory;
 pub mod numbers;
 pub mod plan;
 mod policy;
+pub mod preferred_source;
 pub mod reconciler;
 pub mod return_path;
 pub mod routes;

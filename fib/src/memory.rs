@@ -336,6 +336,7 @@ fn connected_routes(link: &Link) -> Vec<RouteEntry> {
             metric: if Family::of(address) == Family::V4 { 0 } else { 256 },
             kind: RouteKind::Unicast,
             hops: vec![Hop { interface: link.index, gateway: None, weight: 1, on_link: false }],
+            source: None,
         });
     }
     routes
@@ -359,5 +360,5 @@ fn entry(table: u32, protocol: u8, prefix: IpNet, route: &Route) -> RouteEntry {
             on_link: hop.on_link,
         });
     }
-    RouteEntry { table, protocol, prefix, metric: route.metric, kind, hops }
+    RouteEntry { table, protocol, prefix, metric: route.metric, kind, hops, source: route.source }
 }

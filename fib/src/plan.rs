@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 
+use crate::preferred_source::PreferredSource;
 use crate::return_path::ReturnPath;
 use crate::routes::BgpRoute;
 
@@ -28,6 +29,8 @@ pub struct KernelPlan {
     pub expected_routes: BTreeSet<IpNet>,
     /// The rules by which learned routes are installed; `None`: all are, with [`ROUTE_METRIC`].
     pub install_rules: Option<InstallRules>,
+    /// The source address of the routes that lead through routers.
+    pub preferred_source: PreferredSource,
     /// The policy rules against loops with a router.
     pub loop_prevention: Option<LoopPrevention>,
     /// Whether the routes that BIRD has left become this program's.

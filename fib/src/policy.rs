@@ -67,7 +67,7 @@ impl Policy {
         let is_own = |own: &IpNet| prevention.addresses.contains(&own.addr());
         let Some(link) = links.iter().find(|link| link.addresses.iter().any(is_own)) else { return };
         for network in &prevention.networks {
-            let route = Route { metric: 1, target: Target::Unreachable };
+            let route = Route { metric: 1, target: Target::Unreachable, source: None };
             self.add(Selector::Input(link.name.clone()), LOOP_TABLE, network.trunc(), route);
         }
     }
@@ -114,5 +114,5 @@ fn default(family: Family) -> IpNet {
 }
 
 fn without_metric(family: Family, target: Target) -> Route {
-    Route { metric: if family == Family::V4 { 0 } else { DEFAULT_IPV6_METRIC }, target }
+    Route { metric: if family == Family::V4 { 0 } else { DEFAULT_IPV6_METRIC }, target, source: None }
 }

@@ -52,6 +52,8 @@ pub struct Route {
     pub metric: u32,
     /// Type and next hops.
     pub target: Target,
+    /// Source address of the node's own packets (`src`); `None`: that of the outgoing link.
+    pub source: Option<IpAddr>,
 }
 
 /// The type of a route, with the next hops of a unicast route.
@@ -109,6 +111,8 @@ pub struct RouteEntry {
     pub kind: RouteKind,
     /// The paths of a unicast route.
     pub hops: Vec<Hop>,
+    /// As [`Route::source`].
+    pub source: Option<IpAddr>,
 }
 
 /// The type of a [`RouteEntry`].
@@ -199,12 +203,12 @@ impl Route {
         if let [only] = &mut *next_hops {
             only.weight = 1;
         }
-        (!next_hops.is_empty()).then_some(Self { metric, target: Target::Unicast(next_hops) })
+        (!next_hops.is_empty()).then_some(Self { metric, target: Target::Unicast(next_hops), source: None })
     }
 
     /// A route that drops packets.
     pub const fn blackhole(metric: u32) -> Self {
-        Self { metric, target: Target::Blackhole }
+        Self { metric, target: Target::Blackhole, source: None }
     }
 
     /// The next hops; none unless the route is a unicast one.
@@ -222,7 +226,7 @@ impl RouteEntry {
     /// A route of the main table to one router, without a metric.
     pub fn via(protocol: u8, prefix: IpNet, gateway: IpAddr, interface: u32) -> Self {
         let hops = vec![Hop { interface, gateway: Some(gateway), weight: 1, on_link: false }];
-        Self { table: MAIN_TABLE, protocol, prefix, metric: 0, kind: RouteKind::Unicast, hops }
+        Self { table: MAIN_TABLE, protocol, prefix, metric: 0, kind: RouteKind::Unicast, hops, source: None }
     }
 
     /// The route as this program would write it; `None`: it writes no route of this kind.
@@ -235,17 +239,17 @@ impl RouteEntry {
                 if let [Hop { interface, gateway: None, .. }] = self.hops[..]
                     && self.table != MAIN_TABLE
                 {
-                    return Some(Route { metric: self.metric, target: Target::Link(interface) });
+                    return Some(Route { metric: self.metric, target: Target::Link(interface), source: None });
                 }
 
                 let mut next_hops = Vec::with_capacity(self.hops.len());
                 for &Hop { interface, gateway, weight, on_link } in &self.hops {
                     next_hops.push(NextHop { gateway: gateway?, interface, weight, on_link });
                 }
-                return Route::to(next_hops, self.metric);
+                return Some(Route { source: self.source, ..Route::to(next_hops, self.metric)? });
             }
         };
-        Some(Route { metric: self.metric, target })
+        Some(Route { metric: self.metric, target, source: None })
     }
 
     /// The route in the words of `ip route`. `links` name the interfaces.

@@ -15,8 +15,8 @@ const HEADER: usize = 8;
 pub struct Echo {
     /// The destination.
     pub destination: IpAddr,
-    /// Whether the TTL is 1. Linux answers such a packet before its FORWARD chain (`ip_forward`, `ip6_forward`).
-    pub expires: bool,
+    /// The TTL; `None`: the usual one. Linux answers a packet that expires before its FORWARD chain (`ip_forward`, `ip6_forward`).
+    pub ttl: Option<u8>,
     /// Whether the packet has the size of the route's MTU, at most 1,500 bytes.
     pub is_large: bool,
 }
@@ -28,6 +28,8 @@ pub enum EchoResult {
     Reply,
     /// This address has answered "time exceeded".
     TimeExceeded(IpAddr),
+    /// This address has answered that it has no route. Filters use other codes, which count as no answer.
+    Unreachable(IpAddr),
     /// No answer has come in time.
     Timeout,
     /// This node has no route, or its own firewall refuses the request.
@@ -59,6 +61,10 @@ pub fn answer(token: [u8; 4], source: IpAddr, message: &[u8]) -> Option<EchoResu
         kind if kind == family.select(11, 3) => {
             (EchoResult::TimeExceeded(source), message.get(HEADER + family.select(20, 40)..)?)
         }
+        // Routers without a route answer "network unreachable" or "host unreachable". IPv6 has one code for that.
+        kind if kind == family.select(3, 1) && *message.get(1)? <= family.select(1, 0) => {
+            (EchoResult::Unreachable(source), message.get(HEADER + family.select(20, 40)..)?)
+        }
         _ => return None,
     };
     (echo.get(4..HEADER)? == token).then_some(result)
@@ -74,13 +80,20 @@ mod tests {
         #[test]
         fn fuzz_only_a_message_with_the_token_is_an_answer(source: IpAddr, token: [u8; 4], mtu in 1_280..9_000_usize, junk: Vec<u8>) {
             let (kind, ip_header) = if source.is_ipv4() { (11, 20) } else { (3, 40) };
-            let request = Echo { destination: source, expires: true, is_large: true }.message(token, mtu);
+            let request = Echo { destination: source, ttl: Some(1), is_large: true }.message(token, mtu);
             prop_assert_eq!(ip_header + request.len(), mtu.min(1_500));
             prop_assert_eq!(answer(token, source, &request), None);
 
             let error = [vec![kind; HEADER + ip_header], request].concat();
             prop_assert_eq!(answer(token, source, &error), Some(EchoResult::TimeExceeded(source)));
             prop_assert_eq!(answer(token.map(|byte| !byte), source, &error), None);
+
+            // Codes 0 and 1 of IPv4, and 0 of IPv6, say that there is no route. Filters send others.
+            let (kind, highest) = if source.is_ipv4() { (3, 1) } else { (1, 0) };
+            for code in 0..16 {
+                let unreachable = [&[kind, code], &error[2..]].concat();
+                prop_assert_eq!(answer(token, source, &unreachable), (code <= highest).then_some(EchoResult::Unreachable(source)));
+            }
             prop_assert!(answer(token, source, &junk).is_none() || junk.windows(4).any(|bytes| bytes == token));
         }
     }

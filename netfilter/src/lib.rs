@@ -9,6 +9,7 @@
 //! | [`Rules`](ring::Rules), [`Ring`](ring::Ring) | the table that keeps connections when an address moves; the nodes that may have a connection | GitHub's GLB, "second chance" |
 //! | [`Probe`](probe::Probe) | a TCP segment and an ICMP echo request that test the way to another node | RFC 792, RFC 4443 |
 //! | [`control_plane`], [`masquerade`] | the tables that deliver the API server's address, and that hide pods behind their node | |
+//! | [`node_address`] | the table that lets masqueraded connections change their uplink | |
 //! | [`return_path`], [`ping`] | the tables that mark replies with the link of their request, and that answer ping for Services | |
 //! | [`dead_endpoints`], [`repeat`], [`reset`] | the table that makes kube-proxy choose another endpoint; the header of its copies; the segment that ends a client's connection | |
 //! | [`loops`] | the table that keeps packets for unused ports and addresses from returning to the router | |
@@ -28,6 +29,7 @@ pub mod dry_run;
 pub mod echo;
 pub mod loops;
 pub mod masquerade;
+pub mod node_address;
 pub mod numbers;
 pub mod ping;
 pub mod probe;

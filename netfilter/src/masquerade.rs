@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use ipnet::IpNet;
 
+use crate::node_address::NodeAddress;
 use crate::numbers::MASQUERADE;
 use crate::statement::{ACCEPT, Field, Operator, Statement, prefix};
 use crate::table::{Chain, Family, Hook, Table};
@@ -11,8 +12,9 @@ use crate::table::{Chain, Family, Hook, Table};
 /// Name of the table.
 pub const TABLE: &str = "ferrolb-masquerade";
 
-/// The tables that masquerade what comes from `pods`, one network of each family, and goes to none of the `exceptions`.
-pub fn tables(pods: &[IpNet], exceptions: &[IpNet]) -> BTreeMap<Family, Table> {
+/// The tables that masquerade what comes from `pods`, one network of each family, and goes to none of the `exceptions`. On the uplinks
+/// of `node`, its own address is the source.
+pub fn tables(pods: &[IpNet], exceptions: &[IpNet], node: &NodeAddress) -> BTreeMap<Family, Table> {
     let mut tables = BTreeMap::new();
     for network in pods {
         let family = Family::of(network.addr());
@@ -24,6 +26,7 @@ pub fn tables(pods: &[IpNet], exceptions: &[IpNet]) -> BTreeMap<Family, Table> {
         for exception in IpNet::aggregate(&exceptions.chain(multicast).collect()) {
             rules.push(vec![prefix(Field::Destination, Operator::Equal, exception), ACCEPT]);
         }
+        rules.extend(node.rules(family, &[]));
         rules.push(vec![Statement::Masquerade]);
 
         let chain = Chain { hook: Some((Hook::NatPostrouting, MASQUERADE)), rules };

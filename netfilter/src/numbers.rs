@@ -22,6 +22,8 @@ pub const AFTER_DNAT: i32 = -80;
 pub const ARP: i32 = 0;
 /// A dry run is noted, and dropped: after firewalls (0, 10), and before IPVS (98) and source NAT.
 pub const DRY_RUN_END: i32 = 90;
+/// What kube-proxy would masquerade gets the node's own address: before the source NAT of kube-proxy (100).
+pub const NODE_ADDRESS: i32 = 99;
 /// Masquerading: after the source NAT of kube-proxy, Flannel and the plugin `portmap` (100).
 pub const MASQUERADE: i32 = 110;
 /// Packets for dead endpoints are repeated, once firewalls and network policies have accepted them.

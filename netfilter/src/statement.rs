@@ -133,6 +133,8 @@ pub enum Statement {
     Tee(IpAddr, Option<String>),
     /// `dnat to ADDRESS`.
     Dnat(IpAddr),
+    /// `snat to ADDRESS fully-random`.
+    Snat(IpAddr),
     /// `masquerade fully-random`.
     Masquerade,
     /// `reject with tcp reset`.

@@ -17,9 +17,12 @@ use serde::{Deserialize, Serialize};
     derive = "PartialEq",
     printcolumn(name = "Peers", type_ = "string", json_path = ".spec.peers"),
     printcolumn(name = "Connection Mode", type_ = "string", json_path = ".spec.connectionMode"),
-    printcolumn(name = "Role", type_ = "string", json_path = ".spec.role")
+    printcolumn(name = "Role", type_ = "string", json_path = ".spec.role"),
+    printcolumn(name = "Drain", type_ = "boolean", json_path = ".spec.drain"),
+    printcolumn(name = "Disabled", type_ = "boolean", json_path = ".spec.disabled")
 )]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::struct_excessive_bools, reason = "each is a field of the resource")]
 pub struct BGPPeerOptionsSpec {
     /// Names of the `BGPPeer`s that these options apply to. A name may appear in only one options object.
     #[schemars(length(min = 1))]
@@ -55,6 +58,23 @@ pub struct BGPPeerOptionsSpec {
     /// or with Calico's resources. With `false` it receives only the routes to Services.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub advertise_pod_networks: Option<bool>,
+    /// Communities and prepends of the networks of pods, with `routeDistribution`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pod_network_attributes: Option<BGPRouteAttributes>,
+    /// Whether the router receives a host route to the Node's InternalIP, for an address on `lo`. Learned routes and masqueraded
+    /// connections then have that source, and the session has graceful restart.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub advertise_node_address: bool,
+    /// Communities and prepends of that route. For `advertiseNodeAddress`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node_address_attributes: Option<BGPRouteAttributes>,
+    /// Whether traffic is to avoid the router: it receives all routes with GRACEFUL_SHUTDOWN (RFC 8326), and its own routes are
+    /// the last choice. The session stays up.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub drain: bool,
+    /// Whether the nodes have no session with the router (`neighbor shutdown` on other routers).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub disabled: bool,
     /// Restart time (RFC 4724): how long the router keeps the routes while a speaker restarts, `1s` to `4095s`; absent: `120s`.
     /// For peers with `enableGracefulRestart`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -66,6 +86,19 @@ pub struct BGPPeerOptionsSpec {
     /// Whether to send a path identifier with each route (ADD-PATH, RFC 7911), for route reflectors that ask for it.
     #[serde(default)]
     pub add_path: bool,
+}
+
+/// Path attributes by which routers classify a route.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct BGPRouteAttributes {
+    /// Standard communities such as `64512:100`, and large ones such as `large:64512:1:100`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub communities: Vec<String>,
+    /// Number of times that the nodes' AS number is prepended to the AS_PATH, in addition to what eBGP adds, 1 to 10; absent: none.
+    #[schemars(range(min = 1, max = 10))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub as_path_prepend: Option<u8>,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]

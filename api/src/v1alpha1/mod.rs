@@ -14,7 +14,7 @@ mod node_network;
 mod node_summary;
 
 pub use bgp_advertisement_options::{BGPAdvertisementOptions, BGPAdvertisementOptionsSpec, LinkBandwidth};
-pub use bgp_peer_options::{BGPPeerOptions, BGPPeerOptionsSpec, BGPRole, ConnectionMode};
+pub use bgp_peer_options::{BGPPeerOptions, BGPPeerOptionsSpec, BGPRole, BGPRouteAttributes, ConnectionMode};
 pub use bgp_session_status::{BGPSessionFamily, BGPSessionStatus, BGPSessionStatusSpec, BGPSessionStatusStatus};
 pub use node_bgp_status::{NodeBGPStatus, NodeBGPStatusSpec, NodeBGPStatusStatus, ServiceGroup};
 pub use node_health_report::{NodeHealthReport, NodeHealthReportSpec, UnreachableNode};

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::interface::Interface;
 use super::transport::{PORT, Transport};
 use crate::rib::{Interfaces, PeerName, Policy, RouteSet};
-use crate::session::{self, BfdFailure, Stop};
+use crate::session::{self, BfdFailure, Change, Stop};
 
 /// Configuration of a driver, constant while it runs.
 #[derive(Debug, Clone)]
@@ -33,7 +33,8 @@ pub struct PeerConfig {
     /// interface, which another program may have added temporarily. One of them is the second choice of a source address. A change keeps
     /// the session.
     pub preferred_addresses: Vec<IpAddr>,
-    /// Whether new connections send TCP keepalives, to notice a reboot of the peer long before the hold timer does. Default false.
+    /// Whether new connections send TCP keepalives, to notice a reboot of the peer or another password long before the hold timer does.
+    /// With them, a connection also keeps its former password until the peer has the new one. Default false.
     pub tcp_keepalive: bool,
     /// Configuration of the BGP session.
     pub session: Arc<session::Config>,
@@ -72,6 +73,8 @@ pub enum Removal {
     /// The peer drops the routes.
     #[default]
     Deleted,
+    /// The same, and the peer learns that an operator has disabled the session.
+    Disabled,
     /// With graceful restart the peer keeps the routes: another BGP speaker on this node takes the session over.
     TakenOver,
 }
@@ -107,6 +110,11 @@ impl PeerConfig {
             policy: Policy::default(),
         }
     }
+
+    /// Whether a session from the address `local` is reset when `next` replaces this configuration.
+    pub fn is_reset_by(&self, next: &Self, local: Option<IpAddr>) -> bool {
+        self.session.change(&next.session) == Change::Reset || !self.transport.is_compatible(&next.transport, local)
+    }
 }
 
 // === impl Removal ===
@@ -115,6 +123,7 @@ impl Removal {
     pub(super) fn stop(self) -> Stop {
         match self {
             Self::Deleted => Stop::Deleted,
+            Self::Disabled => Stop::Disabled { text: "the peer is disabled on this node".to_owned() },
             Self::TakenOver => Stop::Shutdown { text: "another BGP speaker of this node takes over".to_owned() },
         }
     }

@@ -164,6 +164,14 @@ impl Handle {
         self.command(peer, Command::Reset(text.to_owned())).await
     }
 
+    /// Advertises all routes to a peer again, and asks for its routes. The session stays up.
+    ///
+    /// # Errors
+    /// There is no such peer, or the driver has ended.
+    pub async fn soft_reset(&self, peer: &PeerName) -> Result<(), CommandError> {
+        self.command(peer, Command::SoftReset).await
+    }
+
     /// Asks a peer for its routes again (ROUTE-REFRESH, RFC 2918).
     ///
     /// # Errors

@@ -18,8 +18,6 @@ const CS6: u32 = 0xc0;
 /// TCP keepalives. TCP_USER_TIMEOUT, and not their number, decides when the connection ends (`tcp(7)`).
 const KEEPALIVE: TcpKeepalive =
     TcpKeepalive::new().with_time(Duration::from_secs(3)).with_interval(Duration::from_secs(1));
-/// Number of unacknowledged segments in a row that chance does not explain.
-const UNACKNOWLEDGED: u8 = 4;
 
 /// Connects to `target` with the options of `transport`.
 ///
@@ -63,11 +61,6 @@ pub(super) fn default_source(transport: &Transport, target: SocketAddr) -> Optio
 /// Turns TCP keepalives on (RFC 9293 section 3.8.4).
 pub(super) fn set_keepalive(stream: &TcpStream) -> io::Result<()> {
     SockRef::from(stream).set_tcp_keepalive(&KEEPALIVE)
-}
-
-/// Whether the peer has acknowledged nothing for some seconds.
-pub(super) fn is_unacknowledged(stream: &TcpStream) -> bool {
-    sys::unacknowledged(stream).is_ok_and(|count| count >= UNACKNOWLEDGED)
 }
 
 /// Sets the options of an accepted connection, which inherits the device and the key of its listener.

@@ -75,6 +75,9 @@ pub enum Problem {
         /// Name of the other peer.
         other: PeerName,
     },
+    /// The session is up, and could not come up again.
+    #[error("the session still has the former password, so it would not come up again; give the peer the new one")]
+    FormerPassword,
     /// The peer is passive, and the listening socket cannot be opened.
     #[error("the session is passive, and the speaker cannot listen on port {port}: {error}")]
     NotListening {

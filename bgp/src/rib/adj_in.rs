@@ -48,6 +48,8 @@ pub struct ReceivedRoute {
     pub attributes: Arc<Attributes>,
     /// Reason why the route is excluded from the selection of the best path; `None`: the route is a candidate.
     pub rejected: Option<ImportRejection>,
+    /// The reason of the import filter's rule that has rejected the route, if it has one.
+    pub rule: Option<Arc<str>>,
     /// Received in an earlier session.
     pub stale: bool,
     /// Failure of the peer, which makes the route the last choice; `None`: none is known.

@@ -34,13 +34,15 @@ pub(super) struct CandidatePath<'a> {
     pub(super) resolvable: bool,
     /// Whether the peer has a [`PeerFailure`](super::PeerFailure).
     pub(super) failed: bool,
+    /// Whether the session is [drained](super::Policy::graceful_shutdown).
+    pub(super) drained: bool,
 }
 
 /// A step of the selection: its name, and a function that keeps the paths that are best by it.
 type Step = (&'static str, fn(&mut Vec<CandidatePath<'_>>));
 
 /// The steps up to e) of RFC 4271 section 9.1.2.2. Step e), the interior cost, is skipped: this speaker has no interior routing.
-const PREFERENCES: [Step; 8] = [
+const PREFERENCES: [Step; 9] = [
     // Deviation: section 9.1.2 excludes unresolvable routes. Here they are the last choice, as in BIRD (`bgp_rte_better`), so that a route
     // reflector that briefly loses its address withdraws nothing from its clients.
     ("unresolvable next hop", |paths| keep_lowest(paths, |path| !path.resolvable)),
@@ -50,6 +52,8 @@ const PREFERENCES: [Step; 8] = [
     ("failed peer", |paths| keep_lowest(paths, |path| path.failed)),
     // RFC 9494 section 4.3.
     ("LLGR_STALE", |paths| keep_lowest(paths, |path| path.attributes.communities.contains(&Community::LLGR_STALE))),
+    // RFC 8326 section 4.2: the side that drains a session gives its routes the lowest preference too.
+    ("drained peer", |paths| keep_lowest(paths, |path| path.drained)),
     // Section 9.1.1: the degree of preference.
     ("LOCAL_PREF", |paths| keep_lowest(paths, |path| Reverse(path.attributes.local_pref.unwrap_or(Route::LOCAL_PREF)))),
     ("AS_PATH length", |paths| keep_lowest(paths, |path| path.attributes.as_path.hops())),

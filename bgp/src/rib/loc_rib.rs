@@ -45,6 +45,7 @@ impl LocRib {
                 session,
                 resolvable: !self.unresolvable.contains(&peer::next_hop(&path.attributes, Some(session)).0),
                 failed: adj_in.failure.is_some(),
+                drained: adj_in.policy.graceful_shutdown,
             }));
         }
         candidates

@@ -153,8 +153,12 @@ impl Rib {
         let checks = |policy: &Policy| (policy.cluster_id, policy.allowed_local_asns, policy.any_first_as);
         let needs_refresh = needs_refresh || (policy.import.is_open() && checks(&adj_in.policy) != checks(&policy));
         let (exports_differ, readvertises) = (!adj_in.policy.has_same_export(&policy), policy.readvertise);
-        let (removed, up) = (adj_in.set_policy(policy, &mut self.attributes, &self.local), adj_in.up);
-        self.select(removed);
+        let ranks_differently = adj_in.policy.graceful_shutdown != policy.graceful_shutdown;
+        let (mut changed, up) = (adj_in.set_policy(policy, &mut self.attributes, &self.local), adj_in.up);
+        if ranks_differently {
+            changed.extend(adj_in.paths().map(|(prefix, _)| prefix));
+        }
+        self.select(changed);
         if up && readvertises && !self.learned_out.contains(peer) {
             self.start_readvertising(peer);
         }
@@ -451,6 +455,7 @@ impl Rib {
             path_id: path.id,
             attributes: Arc::clone(&path.attributes),
             rejected: path.rejected,
+            rule: self.adj_in.get(&peer).and_then(|adj_in| rejecting_rule(adj_in, prefix, path, &self.local)),
             stale: path.stale,
             failure: self.adj_in.get(&peer).and_then(|adj_in| adj_in.failure),
             best: self.loc_rib.get(&prefix).is_some_and(|best| best.peer == peer && best.path_id == path.id),
@@ -554,3 +559,17 @@ fn export_to(
 
 #[cfg(test)]
 mod tests;
+
+/// The reason of the filter's rule that has rejected a path. It is found again on request, so that no path has to store it.
+fn rejecting_rule(adj_in: &AdjRibIn, prefix: IpNet, path: &adj_in::Path, local: &LocalRouter) -> Option<Arc<str>> {
+    let (Import::Filtered(filter), Some(ImportRejection::Policy)) = (&adj_in.policy.import, path.rejected) else {
+        return None;
+    };
+    let subject = Subject {
+        prefix,
+        learned: true,
+        external: adj_in.session.as_ref()?.parameters.external,
+        interface: adj_in::interface_to(&path.attributes.next_hop, &local.interfaces),
+    };
+    filter.decide(&subject, &path.attributes).err()?.cloned()
+}

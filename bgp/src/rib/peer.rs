@@ -41,7 +41,8 @@ pub struct Policy {
     pub allowed_local_asns: u8,
     /// eBGP routes are accepted whichever AS their AS_PATH begins with (FRR `no bgp enforce-first-as`).
     pub any_first_as: bool,
-    /// Announce everything with GRACEFUL_SHUTDOWN, and LOCAL_PREF 0 to internal peers (RFC 8326): the node is draining.
+    /// Announce everything with GRACEFUL_SHUTDOWN, and LOCAL_PREF 0 to internal peers, and prefer the routes of other peers (RFC 8326):
+    /// the session is drained.
     pub graceful_shutdown: bool,
 }
 

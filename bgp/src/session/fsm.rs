@@ -250,7 +250,7 @@ impl Peer {
             }
             Phase::Delayed { endpoints } => self.open_or_wait(now, id, endpoints),
             Phase::Connecting => {
-                let error = format!("no answer in {} s", timers::CONNECT.as_secs());
+                let error = format!("no answer in {} s ({})", timers::CONNECT.as_secs(), timers::UNANSWERED);
                 self.end(now, id, DownReason::ConnectFailed(error), None);
             }
             Phase::Waiting { .. } | Phase::OpenSent { .. } | Phase::OpenConfirm { .. } | Phase::Established { .. } => {}

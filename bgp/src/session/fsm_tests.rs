@@ -259,7 +259,7 @@ fn a_tcp_handshake_without_an_answer_fails_after_ten_seconds() {
     let outputs = harness.advance(S(10));
     assert_eq!(closed(&outputs), [connection]);
     assert!(
-        matches!(&logged(&outputs)[..], [Event::Failed { reason: DownReason::ConnectFailed(error), .. }] if error == "no answer in 10 s")
+        matches!(&logged(&outputs)[..], [Event::Failed { reason: DownReason::ConnectFailed(error), .. }] if error.starts_with("no answer in 10 s"))
     );
     assert!(connecting(&outputs).is_some(), "the handshake has outlasted the pause");
 }

@@ -53,4 +53,4 @@ pub use state::State;
 pub use summary::{Counters, LastError, Summary};
 pub use tcp::{ConnectionId, Endpoints};
 #[cfg(feature = "driver")]
-pub(crate) use timers::send_hold;
+pub(crate) use timers::{UNANSWERED, send_hold};

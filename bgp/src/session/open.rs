@@ -118,7 +118,8 @@ impl Config {
     /// The NOTIFICATION that refuses the OPEN.
     pub(super) fn check_open(&self, peer: &Open) -> Result<(), Notification> {
         if !self.accepts(peer.asn) {
-            return Err(Notification::open(open::PEER_AS, &[]));
+            // RFC 4271 defines no data for this error. FRR and BIRD send the number that they have received.
+            return Err(Notification::open(open::PEER_AS, &peer.asn.to_be_bytes()));
         }
         if peer.asn != self.own_asn() {
             self.check_role(peer)?;

@@ -11,6 +11,9 @@ use super::{Config, Retry};
 /// Longest TCP handshake. The kernel sends three more SYNs in this time.
 pub(super) const CONNECT: Duration = Duration::from_secs(10);
 
+/// The likely causes of an unanswered handshake without a password.
+pub(crate) const UNANSWERED: &str = "a firewall, or a peer that expects a TCP MD5 password";
+
 /// Time after which the kernel takes the first SYN for lost (RFC 6298 section 2.1).
 pub(super) const SYN_TIMEOUT: Duration = Duration::from_secs(1);
 

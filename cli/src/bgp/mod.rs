@@ -3,6 +3,7 @@
 mod dump;
 mod dump_args;
 mod message_writer;
+mod reset;
 
 use std::fmt::Write as _;
 
@@ -11,6 +12,7 @@ pub use dump::dump;
 pub use dump_args::DumpArgs;
 use ferrolb_speaker::admin::{Bgp, BgpFamily, BgpListener, BgpPeer, BgpRoute, Direction, Request};
 use ferrolb_speaker::plan::WithheldRoute;
+pub use reset::{ResetArgs, reset};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
@@ -33,6 +35,8 @@ pub enum BgpCommand {
     Fib,
     /// BGP messages as they are sent and received: one line each, or an MRT file.
     Dump(DumpArgs),
+    /// Reset the session with a peer, or with --soft exchange all routes again.
+    Reset(ResetArgs),
     /// The state that `migrate calico` compares, as JSON.
     #[command(hide = true)]
     Takeover,
@@ -163,6 +167,9 @@ fn summary_view(answers: &Answers<Bgp>, printer: Printer) -> String {
     let mut waits = Vec::new();
     for (_, bgp) in answers.iter() {
         waits.extend(bgp.waits.iter().map(|wait| format!("{}: {wait}\n", bgp.node)));
+        waits.extend(
+            bgp.disabled.iter().map(|peer| format!("{}: {peer} is disabled by its BGPPeerOptions\n", bgp.node)),
+        );
     }
     if table.is_none() && waits.is_empty() {
         return format!(
@@ -179,7 +186,8 @@ fn summary_cells(peer: &BgpPeer, printer: Printer) -> Vec<String> {
     let sum = |count: fn(&BgpFamily) -> usize| peer.families.iter().map(count).sum::<usize>().to_string();
     let (sent, received) = peer.messages;
     let problem = if up {
-        peer.bfd.as_ref().and_then(|bfd| bfd.problem.clone())
+        let of_bfd = peer.bfd.as_ref().and_then(|bfd| bfd.problem.clone());
+        Some(of_bfd.into_iter().chain(peer.problem.clone()).chain(peer.maintenance()).collect::<Vec<_>>().join("; "))
     } else {
         peer.problem.clone().or_else(|| peer.last_error.clone())
     };
@@ -246,6 +254,9 @@ pub(crate) fn properties(peer: &BgpPeer) -> Vec<(String, String)> {
     line("type", Some(peer.peer_type.clone()).filter(|peer_type| !peer_type.is_empty()));
     line("mode", connects.map(str::to_owned));
     line("problem", peer.problem.clone());
+    for sentence in peer.maintenance() {
+        line("maintenance", Some(sentence));
+    }
     let at = peer.last_error_at.as_ref().map_or_default(|at| format!(" ({at})"));
     line("last error", peer.last_error.as_ref().map(|error| format!("{error}{at}")));
     if let Some(session) = &peer.session {

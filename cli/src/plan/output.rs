@@ -138,7 +138,7 @@ impl<'a> PlanOutput<'a> {
     ) -> Self {
         let received = hypothetical.received.iter().filter_map(|route| {
             let found = trial.received(&route.peer, &route.prefix)?;
-            let reason = not_accepted(&found, plan.bgp.sessions.get(route.peer.as_str())?, hypothetical);
+            let reason = not_accepted(&found);
             Some(ReceivedRow {
                 peer: &route.peer,
                 prefix: route.prefix,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ferrolb_bgp::policy::Subject;
-use ferrolb_bgp::rib::{ExportRejection, Import, ImportRejection, ReceivedRoute};
+use ferrolb_bgp::rib::{ExportRejection, ReceivedRoute};
 use ferrolb_bgp::wire::{Attributes, NextHop};
 use ferrolb_speaker::NodePlan;
 use ferrolb_speaker::plan::{Session, Trial};
@@ -12,15 +12,9 @@ use ipnet::IpNet;
 use super::hypothetical::Hypothetical;
 
 /// The reason why a received route is not accepted; `None`: it is accepted.
-pub(super) fn not_accepted(route: &ReceivedRoute, session: &Session, hypothetical: &Hypothetical) -> Option<String> {
+pub(super) fn not_accepted(route: &ReceivedRoute) -> Option<String> {
     let rejection = route.rejected?;
-    if let (ImportRejection::Policy, Import::Filtered(filter)) = (rejection, &session.policy.import)
-        && let Some(reason) =
-            filter.rejection(&subject(route.prefix, &route.attributes, session, hypothetical), &route.attributes)
-    {
-        return Some(reason.to_owned());
-    }
-    Some(rejection.to_string())
+    Some(route.rule.as_deref().map_or_else(|| rejection.to_string(), str::to_owned))
 }
 
 /// Prefix, peer and reason for each route of the node or of the file that is not advertised. Leaves out routes that the node does not

@@ -55,6 +55,11 @@ pub(super) fn omissions(snapshot: &Snapshot, plan: &NodePlan) -> Vec<String> {
             "the nodes' subnets are not known here; speakers elect the nodes in an address's subnet first".to_owned(),
         );
     }
+    sentences.extend(plan.bgp.disabled.iter().map(|peer| format!("{peer} is disabled by its BGPPeerOptions")));
+    for (peer, _) in plan.bgp.sessions.iter().filter(|(_, session)| session.peer.options.drain) {
+        sentences
+            .push(format!("{peer} is drained by its BGPPeerOptions, and receives all routes with GRACEFUL_SHUTDOWN"));
+    }
     sentences.extend(unused_source(snapshot));
     sentences.extend(assumed_release(snapshot));
     sentences.extend(competing_pools(snapshot).iter().map(ToString::to_string));

@@ -236,6 +236,8 @@ pub(crate) fn command(request: &Request) -> Vec<String> {
         Request::BgpRoutes { peer, direction: Direction::Advertised } => &["bgp", "routes", "--advertised", peer],
         Request::BgpRoutes { peer, direction: Direction::Received } => &["bgp", "routes", "--received", peer],
         Request::BgpDump { .. } | Request::BgpTables { .. } => &["bgp", "dump"],
+        Request::BgpReset { peer, soft: false } => &["bgp", "reset", peer],
+        Request::BgpReset { peer, soft: true } => &["bgp", "reset", "--soft", peer],
         Request::KernelRoutes => &["bgp", "fib"],
         Request::Drain { reset: false } => &["drain-status"],
         Request::Drain { reset: true } => &["drain-status", "--reset"],

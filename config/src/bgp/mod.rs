@@ -28,7 +28,7 @@ pub use extended::{Administrator, ExtendedCommunity, ExtendedCommunityError};
 pub use families::UncarriedFamily;
 pub(crate) use families::uncarried as uncarried_family;
 pub(crate) use options::{apply_to_advertisements, apply_to_peers};
-pub use peer_options::PeerOptions;
+pub use peer_options::{OriginAttributes, PeerOptions};
 pub use peers::{Bfd, Password, Peer, PeerEndpoint, RemoteAsn};
 pub(crate) use peers::{References, parse as parse_peers, secret_password};
 pub use timers::Timers;

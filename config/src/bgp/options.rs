@@ -74,7 +74,7 @@ fn check_fit(resource: &Resource<BGPPeerOptionsSpec>, peer: &Peer, problems: &mu
     let restarts =
         [("gracefulRestartTime", &spec.graceful_restart_time), ("longLivedStaleTime", &spec.long_lived_stale_time)];
     for (field, time) in restarts {
-        if let Some(time) = time.as_ref().filter(|_| !peer.graceful_restart) {
+        if let Some(time) = time.as_ref().filter(|_| !peer.graceful_restart && !spec.advertise_node_address) {
             let message =
                 format!("has no effect on BGPPeer {name:?}, which does not set enableGracefulRestart; set it there");
             problems.push(origin.problem(field, time, message).without_effect());

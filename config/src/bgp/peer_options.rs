@@ -1,11 +1,13 @@
 //! `BGPPeerOptions`: capabilities of a session that `BGPPeer` has no field for.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ferrolb_api::v1alpha1::{BGPPeerOptionsSpec, BGPRole, ConnectionMode};
+use ferrolb_api::v1alpha1::{BGPPeerOptionsSpec, BGPRole, BGPRouteAttributes, ConnectionMode};
 use ipnet::IpNet;
 
+use super::communities::Community;
 use crate::addresses::parse_net;
 use crate::duration;
 use crate::problem::Problem;
@@ -13,6 +15,7 @@ use crate::resource::Resource;
 
 /// A checked `BGPPeerOptions`, as part of a peer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a field of the resource")]
 pub struct PeerOptions {
     /// Side that opens the TCP connection.
     pub connection_mode: ConnectionMode,
@@ -30,6 +33,16 @@ pub struct PeerOptions {
     pub allowed_local_asns: u8,
     /// Whether the peer receives the networks of pods; `None`: only where pods need that.
     pub advertise_pod_networks: Option<bool>,
+    /// Attributes of the routes to those networks.
+    pub pod_network_attributes: OriginAttributes,
+    /// Whether the peer receives a host route to the node's InternalIP.
+    pub advertise_node_address: bool,
+    /// Attributes of that route.
+    pub node_address_attributes: OriginAttributes,
+    /// Whether traffic is to avoid the peer (RFC 8326).
+    pub drain: bool,
+    /// Whether there is to be no session.
+    pub disabled: bool,
     /// Restart time of graceful restart (RFC 4724): 1 to 4,095 s.
     pub graceful_restart_time: Option<Duration>,
     /// Stale time of long-lived graceful restart (RFC 9494): 1 to 16,777,215 s.
@@ -38,6 +51,15 @@ pub struct PeerOptions {
     pub add_path: bool,
     /// Whether the peer may advertise several paths to a prefix (RFC 7911). Only sessions of Calico's resources allow that.
     pub add_path_receive: bool,
+}
+
+/// The attributes of a route that a node originates without a `BGPAdvertisement`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct OriginAttributes {
+    /// Standard and large communities.
+    pub communities: BTreeSet<Community>,
+    /// Number of extra copies of the local AS number in AS_PATH, at most 10.
+    pub as_path_prepend: u8,
 }
 
 impl PeerOptions {
@@ -84,6 +106,14 @@ impl Reader<'_> {
             let message = "must be at least 1; to receive no routes, configure the router to advertise none";
             self.invalid("maximumPrefixes", &0, message);
         }
+        if spec.node_address_attributes.is_some() && !spec.advertise_node_address {
+            let message = "has no effect without advertiseNodeAddress: true";
+            self.problems.push(self.resource.origin.problem("nodeAddressAttributes", "", message).without_effect());
+        }
+        if spec.pod_network_attributes.is_some() && spec.advertise_pod_networks == Some(false) {
+            let message = "has no effect with advertisePodNetworks: false";
+            self.problems.push(self.resource.origin.problem("podNetworkAttributes", "", message).without_effect());
+        }
         PeerOptions {
             connection_mode: spec.connection_mode.unwrap_or_default(),
             ttl_security_hops: spec.ttl_security_hops,
@@ -93,6 +123,11 @@ impl Reader<'_> {
             allowed_prefixes: self.prefixes(),
             allowed_local_asns: spec.allowed_local_as_numbers,
             advertise_pod_networks: spec.advertise_pod_networks,
+            pod_network_attributes: self.attributes("podNetworkAttributes", spec.pod_network_attributes.as_ref()),
+            advertise_node_address: spec.advertise_node_address,
+            node_address_attributes: self.attributes("nodeAddressAttributes", spec.node_address_attributes.as_ref()),
+            drain: spec.drain,
+            disabled: spec.disabled,
             graceful_restart_time: self.seconds(
                 "gracefulRestartTime",
                 spec.graceful_restart_time.as_deref(),
@@ -106,6 +141,25 @@ impl Reader<'_> {
             add_path: spec.add_path,
             add_path_receive: false,
         }
+    }
+
+    fn attributes(&mut self, field: &str, spec: Option<&BGPRouteAttributes>) -> OriginAttributes {
+        let mut attributes = OriginAttributes::default();
+        let Some(spec) = spec else { return attributes };
+        for (index, text) in spec.communities.iter().enumerate() {
+            match Community::parse(text.trim()) {
+                Ok(community) => drop(attributes.communities.insert(community)),
+                Err(error) => self.invalid(&format!("{field}.communities[{index}]"), text, error.to_string()),
+            }
+        }
+        match spec.as_path_prepend {
+            Some(times @ 1..=10) => attributes.as_path_prepend = times,
+            Some(times) => {
+                self.invalid(&format!("{field}.asPathPrepend"), &times, "the local AS may be prepended 1 to 10 times");
+            }
+            None => {}
+        }
+        attributes
     }
 
     fn prefixes(&mut self) -> Arc<[IpNet]> {

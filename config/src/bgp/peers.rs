@@ -101,6 +101,11 @@ impl Peer {
         any_or_none(&self.node_selectors, labels)
     }
 
+    /// Whether the router keeps routes while the speaker restarts. Without the one to its own address, a node would be cut off.
+    pub const fn has_graceful_restart(&self) -> bool {
+        self.graceful_restart || self.options.advertise_node_address
+    }
+
     /// Whether the router may be several hops away.
     ///
     /// FRR takes the TTL from `remote-as`, and keeps it when `local-as` makes the session external. MetalLB 0.16.1 writes them in that

@@ -22,7 +22,7 @@ use crate::Fib;
 use crate::kernel::{Change, Dump, Kernel, Notification, Rule, RuleChange, Selection, Selector};
 use crate::numbers::{LOOP_RULE, RETURN_PATH_RULE, RETURN_PATH_TABLES, TUNNEL_RULE};
 use crate::return_path::Gateways;
-use crate::routes::{Family, MAIN_TABLE, PROTOCOL, RouteEntry, RouteKind};
+use crate::routes::{Family, MAIN_TABLE, PROTOCOL, Route, RouteEntry, RouteKind};
 
 const FAMILIES: [(Family, AddressFamily); 2] = [(Family::V4, AddressFamily::Inet), (Family::V6, AddressFamily::Inet6)];
 
@@ -52,6 +52,20 @@ pub fn read_fib(protocol: u8) -> io::Result<Fib> {
         fib.stale.insert(prefix);
     }
     Ok(fib)
+}
+
+/// Takes the [preferred source](crate::preferred_source) off this program's routes in the main table.
+///
+/// # Errors
+/// The netlink socket fails.
+pub fn remove_preferred_source() -> io::Result<()> {
+    let mut kernel = NetlinkKernel::default();
+    let dump = kernel.dump(&Selection { table: MAIN_TABLE, protocol: PROTOCOL, others: None })?;
+    let mut changes = Vec::new();
+    for (prefix, route) in dump.routes.iter().filter(|(_, route)| route.source.is_some()) {
+        changes.push(Change::Replace(prefix, Route { source: None, ..Route::clone(route) }.into()));
+    }
+    kernel.write(MAIN_TABLE, PROTOCOL, &changes).map(drop)
 }
 
 /// Reads the gateways that an earlier process has left in the tables of the return path. What cannot be read is left out.
@@ -215,7 +229,7 @@ fn route_request(table: u32, protocol: u8, change: &Change) -> (RouteNetlinkMess
             return (RouteNetlinkMessage::DelRoute(message(of, *prefix, *metric, None)), 0);
         }
     };
-    (RouteNetlinkMessage::NewRoute(message(of, *prefix, route.metric, Some(&route.target))), NLM_F_CREATE | flag)
+    (RouteNetlinkMessage::NewRoute(message(of, *prefix, route.metric, Some(route))), NLM_F_CREATE | flag)
 }
 
 fn rule_message(rule: &Rule) -> RuleMessage {

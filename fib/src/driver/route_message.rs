@@ -13,15 +13,16 @@ use rtnetlink::packet_route::route::{
     RouteNextHopFlags, RouteProtocol, RouteScope, RouteType, RouteVia,
 };
 
-use crate::routes::{Hop, MAIN_TABLE, NextHop, RouteEntry, RouteKind, Target};
+use crate::routes::{Hop, MAIN_TABLE, NextHop, Route, RouteEntry, RouteKind, Target};
 
 /// The message about a route; `None`: one that is to be removed, wherever it leads.
 pub(super) fn message(
     (table, protocol): (u32, RouteProtocol),
     prefix: IpNet,
     metric: u32,
-    target: Option<&Target>,
+    route: Option<&Route>,
 ) -> RouteMessage {
+    let target = route.map(|route| &route.target);
     let mut message = RouteMessage::default();
     message.header.address_family = family(prefix.addr());
     message.header.destination_prefix_length = prefix.prefix_len();
@@ -48,6 +49,9 @@ pub(super) fn message(
     }
     attributes.push(RouteAttribute::Destination(route_address(prefix.addr())));
     attributes.push(RouteAttribute::Priority(metric));
+    if let Some(source) = route.and_then(|route| route.source) {
+        attributes.push(RouteAttribute::PrefSource(route_address(source)));
+    }
     if let Some(Target::Unicast(next_hops)) = target {
         if let [next_hop] = &**next_hops {
             if next_hop.on_link {
@@ -120,7 +124,20 @@ pub(super) fn entry(message: &RouteMessage) -> Option<RouteEntry> {
         _ => RouteKind::Other("other"),
     };
     let hops = if kind == RouteKind::Unicast { next_hops(message).unwrap_or_default() } else { Vec::new() };
-    Some(RouteEntry { table, protocol: protocol.into(), prefix: prefix(message)?, metric: metric(message), kind, hops })
+    let source = message.attributes.iter().find_map(|attribute| match attribute {
+        RouteAttribute::PrefSource(RouteAddress::Inet(address)) => Some(IpAddr::V4(*address)),
+        RouteAttribute::PrefSource(RouteAddress::Inet6(address)) => Some(IpAddr::V6(*address)),
+        _ => None,
+    });
+    Some(RouteEntry {
+        table,
+        protocol: protocol.into(),
+        prefix: prefix(message)?,
+        metric: metric(message),
+        kind,
+        hops,
+        source,
+    })
 }
 
 /// The prefix that a message is about.

@@ -12,7 +12,7 @@ use ipnet::IpNet;
 
 use self::repair::Repair;
 use super::next_hops::{NextHops, has_carrier};
-use super::selection::{Choice, Selector};
+use super::selection::{Choice, Selector, Sources};
 use super::{Failure, Output, Part, Report, SLICE};
 use crate::Fib;
 use crate::fib::{Entry, Refusal};
@@ -34,6 +34,7 @@ pub(super) struct MainTable {
     links: Arc<Links>,
     fib: Fib,
     next_hops: NextHops,
+    sources: Sources,
     /// Prefixes whose route has to be selected again.
     dirty: PrefixSet,
     /// Prefixes whose route only lacks further next hops. Packets arrive meanwhile, so these come after all other changes.
@@ -80,6 +81,7 @@ impl MainTable {
             links: Arc::default(),
             fib: Fib::default(),
             next_hops: NextHops::default(),
+            sources: Sources::default(),
             dirty: PrefixSet::default(),
             widened: PrefixSet::default(),
             changes: Vec::new(),
@@ -229,7 +231,7 @@ impl MainTable {
     }
 
     fn selector(&self) -> Selector<'_> {
-        Selector { plan: &self.plan, links: &self.links, next_hops: &self.next_hops }
+        Selector { plan: &self.plan, links: &self.links, next_hops: &self.next_hops, sources: &self.sources }
     }
 
     fn set_plan(&mut self, now: Instant, plan: &Arc<KernelPlan>) {
@@ -386,6 +388,11 @@ impl Part for MainTable {
         }
         if !Arc::ptr_eq(&self.links, links) {
             self.set_links(links);
+        }
+        let sources = Sources::new(&self.plan, &self.links);
+        if sources != self.sources {
+            self.sources = sources;
+            self.mark_all();
         }
         if desired.complete && matches!(self.sweep, Sweep::At(_)) {
             self.sweep = Sweep::Due;

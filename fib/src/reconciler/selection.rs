@@ -20,6 +20,14 @@ pub(super) struct Selector<'a> {
     pub(super) plan: &'a KernelPlan,
     pub(super) links: &'a Links,
     pub(super) next_hops: &'a NextHops,
+    pub(super) sources: &'a Sources,
+}
+
+/// The plan's preferred source, as far as the links allow it.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Sources {
+    addresses: Vec<IpAddr>,
+    uplinks: Vec<u32>,
 }
 
 /// What the kernel should have for a prefix.
@@ -38,6 +46,13 @@ pub(super) enum Choice {
 
 impl Selector<'_> {
     pub(super) fn select(&self, prefix: &IpNet, learned: Option<&BgpRoute>) -> Choice {
+        match self.select_paths(prefix, learned) {
+            Choice::Route(route) => Choice::Route(Route { source: self.sources.of(prefix, &route), ..route }),
+            other @ (Choice::Last(_) | Choice::Impossible(_) | Choice::Nothing) => other,
+        }
+    }
+
+    fn select_paths(&self, prefix: &IpNet, learned: Option<&BgpRoute>) -> Choice {
         let learned = learned.and_then(|learned| self.learned_route(prefix, learned));
         let Some(static_route) = self.plan.static_routes.get(prefix) else {
             return learned.map_or(Choice::Nothing, Choice::Route);
@@ -141,6 +156,23 @@ impl Selector<'_> {
             weigh(&mut shares);
         }
         Route::to(shares.into_iter().map(|(next_hop, _)| next_hop).collect(), metric)
+    }
+}
+
+// === impl Sources ===
+
+impl Sources {
+    pub(super) fn new(plan: &KernelPlan, links: &Links) -> Self {
+        let addresses = plan.preferred_source.present(links);
+        if addresses.is_empty() {
+            return Self::default();
+        }
+        Self { addresses, uplinks: plan.preferred_source.uplinks(links).iter().map(|link| link.index).collect() }
+    }
+
+    fn of(&self, prefix: &IpNet, route: &Route) -> Option<IpAddr> {
+        let address = self.addresses.iter().find(|address| address.is_ipv4() == prefix.addr().is_ipv4())?;
+        route.next_hops().iter().any(|next_hop| self.uplinks.contains(&next_hop.interface)).then_some(*address)
     }
 }
 

@@ -84,6 +84,7 @@ if the peer is a node. `announced` is true if the peer receives a route that cov
 | `coveredByRoute` | true | the peer receives one of Calico's service ranges, or another Service's aggregate or shared address |
 | the node's `code` | false | the node does not announce the Service |
 | `peerNotOnThisNode` | false | the BGPPeer does not select the node |
+| `peerDisabled` | false | the BGPPeerOptions have `disabled: true` |
 | `peerIncomplete` | false | a Secret or BFDProfile is missing |
 | `notAdvertisedToPeer` | false | the advertisements' `peers` omit the peer |
 | `rejectedByFilter` | false | a BGPFilter rejects the route |

@@ -177,7 +177,7 @@ fn a_wrong_as_number_is_named_with_its_field() {
     lab.wait_for_members().unwrap();
 
     wait_for_status(&lab, "the peer does not expect AS 64999: correct localASN");
-    wait_for_status(&lab, "the peer is not in AS 64998: correct peerASN");
+    wait_for_status(&lab, "the peer is in AS 64601, not in AS 64998: correct peerASN");
 }
 
 // --- Clients in the nodes' subnet ---

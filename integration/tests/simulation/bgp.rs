@@ -79,6 +79,7 @@ impl Bgp {
 
         let stop = match config.removal {
             Removal::Deleted => Stop::Deleted,
+            Removal::Disabled => Stop::Disabled { text: String::new() },
             Removal::TakenOver => Stop::Shutdown { text: String::new() },
         };
         for (name, mut neighbor) in std::mem::take(&mut self.neighbors) {

@@ -94,6 +94,8 @@ pub(crate) struct Simulation {
     pub(crate) tcp: Tcp,
     /// The nodes that do not reach the API server.
     pub(crate) without_api: BTreeSet<Node>,
+    /// The nodes whose sessions the router refuses.
+    pub(crate) without_session: BTreeSet<Node>,
     /// The gateway's neighbour entries, which never expire.
     pub(crate) neighbours: BTreeMap<IpAddr, Node>,
     gossip_clock: GossipClock,
@@ -139,6 +141,7 @@ impl Simulation {
             machines: BTreeMap::new(),
             tcp: Tcp::default(),
             without_api: BTreeSet::new(),
+            without_session: BTreeSet::new(),
             neighbours: BTreeMap::new(),
             gossip_clock: GossipClock::new(start),
             queue: BinaryHeap::new(),
@@ -203,7 +206,8 @@ impl Simulation {
         self.log_of(node, || format!("starts, boot {}", config.boot));
         let (seed, delay) = (self.rng.random(), self.rng.random_range(ROUTER_US));
         let reachable_from = self.after(Duration::from_micros(delay));
-        let routers = Routers::new(self.kubernetes.router(), reachable_from);
+        let refused_for = Duration::from_hours(self.without_session.contains(&node).into());
+        let routers = Routers::new(self.kubernetes.router(), reachable_from + refused_for);
         let gossip = Gossip::new(config, self.gossip_clock.read(self.now));
 
         let machine = &self.machines[&node];
@@ -240,6 +244,15 @@ impl Simulation {
             self.set_address(node, false);
         }
         self.supply(node);
+    }
+
+    /// The router refuses a node's session from now on.
+    pub(crate) fn end_session(&mut self, node: Node) {
+        self.without_session.insert(node);
+        let now = self.now();
+        if let Some(process) = self.processes.get_mut(&node) {
+            process.lose_router(now, Duration::from_hours(1));
+        }
     }
 
     /// A node does not reach the router for a while.

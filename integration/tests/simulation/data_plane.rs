@@ -20,6 +20,17 @@ use super::{KubernetesState, Node};
 /// The only source that source ranges, policies and firewalls admit.
 pub(crate) const CLIENT: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 100));
 
+/// The router between two leaves. It is the second of the three routers between two racks.
+const SPINE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 255, 1));
+
+/// The fate of the packets that other racks send to a node's pods.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum AtRouters {
+    Forwarded,
+    Unreachable,
+    Blackholed,
+}
+
 #[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub(crate) struct DataPlane {
     node: Node,
@@ -35,6 +46,9 @@ pub(crate) struct DataPlane {
     /// Whether the routes are those of Calico's addressing, and a node to whose second block there is none.
     has_blocks: bool,
     pub(crate) unrouted_block: Option<Node>,
+    /// Whether routers are between the nodes of different racks, and what they do to the packets for this node's pods.
+    pub(crate) has_racks: bool,
+    pub(crate) at_routers: AtRouters,
     /// Number of the packets that the tunnel has received.
     pub(crate) received: Cell<u64>,
     /// Whether the default route leads to those pods all the same.
@@ -65,6 +79,8 @@ impl DataPlane {
             unrouted: BTreeSet::new(),
             has_blocks: kubernetes.has_blocks,
             unrouted_block: None,
+            has_racks: kubernetes.has_racks,
+            at_routers: AtRouters::Forwarded,
             received: Cell::new(0),
             router_knows_pods: false,
             has_policies: kubernetes.has_blocks,
@@ -120,11 +136,16 @@ impl DataPlane {
             Some(node) if self.has_route(node, address) => {
                 (self.pod_prefix(node, address), true, if self.has_blocks { TUNNEL } else { INTERFACE })
             }
-            _ if lan.contains(&address) => (lan, false, INTERFACE),
+            _ if lan.contains(&address) => (lan, Node::at(address).is_some_and(|it| self.is_routed(it)), INTERFACE),
             _ if self.has_default_route => (IpNet::default(), true, INTERFACE),
             _ => return None,
         };
         Some(MatchedRoute { prefix, links: vec![link], has_gateway })
+    }
+
+    /// Whether a node is in another rack.
+    fn is_routed(&self, other: Node) -> bool {
+        self.has_racks && self.node.in_rack().trunc() != other.in_rack().trunc()
     }
 
     /// Whether this node has the route to an address of another one. A borrowed address without its own takes the default route here.
@@ -159,7 +180,9 @@ impl DataPlane {
     /// Whether a packet gets lost on its way to an address on the machine `to`.
     pub(crate) fn loses(&self, to: &Self, destination: IpAddr, is_large: bool) -> bool {
         let is_in_overlay = self.node != to.node && Node::of_pod(destination).is_some();
-        is_in_overlay && [self, to].iter().any(|plane| plane.loses_small || plane.loses_large && is_large)
+        let is_lost_at_router = self.is_routed(to.node) && to.at_routers != AtRouters::Forwarded;
+        is_in_overlay
+            && (is_lost_at_router || [self, to].iter().any(|plane| plane.loses_small || plane.loses_large && is_large))
     }
 
     /// Whether the answers from a destination here get back to the machine `to`. Through a tunnel, that has sent from its tunnel address.
@@ -169,13 +192,25 @@ impl DataPlane {
     }
 
     /// The answer to a request for the machine `to`, or for one of its pods.
-    pub(crate) fn echo(&self, to: &Self, Echo { destination, expires, is_large }: Echo) -> EchoResult {
+    pub(crate) fn echo(&self, to: &Self, Echo { destination, ttl, is_large }: Echo) -> EchoResult {
         let Some(route) = self.route(destination) else { return EchoResult::SendError };
         if Node::of_pod(destination).is_none() {
             return EchoResult::Reply;
         }
 
         let is_routed = route.prefix.prefix_len() > 0 || self.router_knows_pods;
+        let routers = if self.is_routed(to.node) { 3 } else { 0 };
+        let fate = if is_routed { to.at_routers } else { AtRouters::Unreachable };
+        let hops = ttl.unwrap_or(64);
+        if routers > 0 && (hops <= routers || fate != AtRouters::Forwarded) {
+            return match (hops, fate) {
+                _ if self.drops_errors => EchoResult::Timeout,
+                (1, _) | (_, AtRouters::Forwarded) => EchoResult::TimeExceeded(SPINE),
+                (_, AtRouters::Unreachable) => EchoResult::Unreachable(SPINE),
+                (_, AtRouters::Blackholed) => EchoResult::Timeout,
+            };
+        }
+        let expires = hops == routers + 1;
         let is_received = is_routed && !self.loses(to, destination, is_large);
         to.received.update(|count| count + u64::from(is_received));
         if !to.returns_to(self, destination) {

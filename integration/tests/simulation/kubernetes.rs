@@ -68,6 +68,7 @@ pub(crate) enum Connections {
 
 /// The resources of the simulated cluster.
 #[derive(Clone, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub(crate) struct KubernetesState {
     nodes: BTreeSet<Node>,
     excluded: BTreeSet<Node>,
@@ -92,6 +93,8 @@ pub(crate) struct KubernetesState {
     pub(crate) has_pod_cidrs: bool,
     /// Whether it has Calico's addressing instead: blocks, borrowed addresses and a tunnel. Its pods drop pings.
     pub(crate) has_blocks: bool,
+    /// Whether routers are between the pods of different racks.
+    pub(crate) has_racks: bool,
     /// The speakers' gossip profile.
     pub(crate) profile: Profile,
     /// Whether the nodes of such a data plane have rings.

@@ -96,6 +96,17 @@ impl Machine {
         }
     }
 
+    /// The links as the checks see them. Only they know of racks: frames and gossip reach all nodes alike.
+    pub(crate) fn links_for_checks(&self, node: Node) -> Links {
+        let mut links = Links::clone(self.kernel.links());
+        if self.data_plane.has_racks {
+            links = Links::default();
+            links.apply(Change::Link(Link::ethernet(INTERFACE, INTERFACE_NAME)));
+            links.apply(Change::Address { index: INTERFACE, address: node.in_rack() });
+        }
+        links
+    }
+
     /// Time since the boot.
     pub(crate) fn uptime(&self, now: Instant) -> Duration {
         let (then, uptime) = self.uptime;

@@ -32,6 +32,11 @@ impl Node {
         }
     }
 
+    /// The node's IPv4 address with the length of its rack, where there are racks. Each has up to two nodes.
+    pub(crate) fn in_rack(self) -> IpNet {
+        IpNet::new_assert(self.address(Family::Ipv4).addr(), 31)
+    }
+
     /// The node's gossip address.
     pub(crate) fn gossip_address(self, family: Family) -> SocketAddr {
         SocketAddr::new(self.address(family).addr(), PORT)

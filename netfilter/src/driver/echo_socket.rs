@@ -35,11 +35,12 @@ fn send(echo: Echo, token: [u8; 4]) -> io::Result<UdpSocket> {
     let mtu = if address.is_ipv4() { ip_mtu(&route)? } else { ipv6_mtu(&route)? };
 
     let socket = raw_socket(Family::of(echo.destination))?;
-    if echo.expires && address.is_ipv4() {
-        socket.set_ttl_v4(1)?;
-    } else if echo.expires {
-        socket.set_unicast_hops_v6(1)?;
+    match echo.ttl {
+        Some(ttl) if address.is_ipv4() => socket.set_ttl_v4(ttl.into())?,
+        Some(ttl) => socket.set_unicast_hops_v6(ttl.into())?,
+        None => {}
     }
+
     match socket.send_to(&echo.message(token, mtu as usize), &address.into()) {
         // In IPv6, a packet that the device drops causes ENOBUFS. It is lost like any other.
         Err(error) if Errno::from_io_error(&error) != Some(Errno::NOBUFS) => Err(error),

@@ -69,7 +69,10 @@ pub(super) fn of(family: Family, statement: &Statement) -> Vec<Expressions> {
         Statement::Notrack => vec![other("notrack", [])],
         Statement::Dup(gateway, device) => dup(octets(*gateway), *device),
         Statement::Tee(gateway, device) => vec![tee(octets(*gateway), device.as_deref())],
-        Statement::Dnat(address) => vec![constant(REGISTER, octets(*address)), dnat(family)],
+        Statement::Dnat(address) => vec![constant(REGISTER, octets(*address)), nat(family, NFT_NAT_DNAT, 0)],
+        Statement::Snat(address) => {
+            vec![constant(REGISTER, octets(*address)), nat(family, NFT_NAT_SNAT, NF_NAT_RANGE_PROTO_RANDOM_FULLY)]
+        }
         Statement::Masquerade => vec![masquerade()],
         Statement::Reset => vec![reset()],
         Statement::Verdict(decision) => vec![immediate(Register::Verdict, verdict(decision))],
@@ -306,24 +309,30 @@ fn tee(gateway: Vec<u8>, device: Option<&str>) -> Expressions {
     other("target", [text(NFTA_TARGET_NAME, "TEE"), number(NFTA_TARGET_REV, 1_u32), info])
 }
 
-fn dnat(family: Family) -> Expressions {
+const NFT_NAT_SNAT: u32 = 0;
+const NFT_NAT_DNAT: u32 = 1;
+const NF_NAT_RANGE_PROTO_RANDOM_FULLY: u32 = 1 << 4;
+
+fn nat(family: Family, kind: u32, flags: u32) -> Expressions {
     const NFTA_NAT_TYPE: u16 = 1;
     const NFTA_NAT_FAMILY: u16 = 2;
     const NFTA_NAT_REG_ADDR_MIN: u16 = 3;
-    const NFT_NAT_DNAT: u32 = 1;
+    const NFTA_NAT_FLAGS: u16 = 7;
     const NFPROTO_IPV4: u32 = 2;
     const NFPROTO_IPV6: u32 = 10;
-    let attributes = [
-        number(NFTA_NAT_TYPE, NFT_NAT_DNAT),
+    let mut attributes = vec![
+        number(NFTA_NAT_TYPE, kind),
         number(NFTA_NAT_FAMILY, family.select(NFPROTO_IPV4, NFPROTO_IPV6)),
         number(NFTA_NAT_REG_ADDR_MIN, REGISTER),
     ];
+    if flags != 0 {
+        attributes.push(number(NFTA_NAT_FLAGS, flags));
+    }
     other("nat", attributes)
 }
 
 fn masquerade() -> Expressions {
     const NFTA_MASQ_FLAGS: u16 = 1;
-    const NF_NAT_RANGE_PROTO_RANDOM_FULLY: u32 = 1 << 4;
     other("masq", [number(NFTA_MASQ_FLAGS, NF_NAT_RANGE_PROTO_RANDOM_FULLY)])
 }
 

@@ -56,10 +56,15 @@ fn dead_endpoints() -> BTreeMap<Family, Table> {
     [ipv4, ipv6].iter().flat_map(|rules| rules.tables(&repeater)).collect()
 }
 
-fn every_table(translation: Translation) -> [(&'static str, BTreeMap<Family, Table>); 10] {
+fn every_table(translation: Translation) -> [(&'static str, BTreeMap<Family, Table>); 11] {
     let networks =
         ["10.244.1.0/24", "fd00:1::/64", "10.244.0.0/24", "192.168.0.0/16"].map(|text| text.parse().unwrap());
     let addresses = [ip("192.0.2.1"), ip("2001:db8::1")].into();
+    let node = ferrolb_netfilter::node_address::NodeAddress {
+        addresses: vec![ip("10.0.0.1"), ip("fd00::1")],
+        uplinks: vec!["up1".to_owned(), "up2".to_owned()],
+        link_addresses: vec![ip("10.0.1.1"), ip("fd00:2::1")],
+    };
     let pools = [ip("192.0.2.10")..=ip("192.0.2.99"), ip("2001:db8::10")..=ip("2001:db8::99")];
     let gateways =
         [ip("192.0.2.1"), ip("fe80::1")].map(|gateway| [(gateway, "bond0", 0x10), (gateway, "eth1.7", 0x30)]);
@@ -70,7 +75,8 @@ fn every_table(translation: Translation) -> [(&'static str, BTreeMap<Family, Tab
         ("dead_endpoints", dead_endpoints()),
         ("dry_run", Family::ALL.map(|family| (family, dry_run::table(family, "ferrolb-in"))).into()),
         ("reset", reset::tables([Family::Ipv4])),
-        ("masquerade", masquerade::tables(&networks[..2], &networks)),
+        ("masquerade", masquerade::tables(&networks[..2], &networks, &node)),
+        ("node_address", node.tables()),
         ("loops", loops::tables(&[ip("192.0.2.1").into(), networks[0], networks[1]], &["bond0".to_owned()].into())),
         ("ping", ping::tables(&addresses, &[ip("fd00::1"), ip("10.0.0.1")], translation)),
         ("return_path", return_path::tables(&gateways.concat(), 0xf0, &pools)),

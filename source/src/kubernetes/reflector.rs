@@ -317,7 +317,10 @@ impl<T> Reflector<T> {
         if status.is_some_and(|status| status.code == 410) {
             return (None, Duration::ZERO);
         }
-        self.failures.add((!is_foreign).then(|| describe(error)));
+        // A masqueraded connection is reset when it changes its link. The watch resumes at once, or else fails again.
+        let cause = describe(error);
+        let is_one_reset = *pause == INITIAL_BACKOFF && cause == std::io::ErrorKind::ConnectionReset.to_string();
+        self.failures.add((!is_foreign && !is_one_reset).then_some(cause));
         if kind == Kind::EndpointSlice && status.is_some_and(|status| status.code != 429) {
             self.failures.add_refusal();
         }

@@ -108,3 +108,24 @@ async fn a_watch_that_fails_after_its_list_is_resumed_without_another_list() {
     let expired = requests(vec![streamed(), refused_in_stream(410), refused(500)]).await;
     assert_eq!(expired, ["stream", "watch", "stream", "list by type"]);
 }
+
+#[tokio::test]
+async fn a_reset_connection_is_an_error_only_if_the_watch_fails_again() {
+    let server = tower::service_fn(|_| std::future::pending::<Result<http::Response<Body>, http::Error>>());
+    let reflector = Reflector::<()> {
+        client: Client::new(server, "lb"),
+        namespace: "lb".to_owned(),
+        component: Component::Speaker,
+        changes: mpsc::channel(1).0,
+        refresh: watch::channel(0).1,
+        failures: Arc::default(),
+        history: Arc::default(),
+        shutdown: CancellationToken::new(),
+    };
+    let reset = watcher::Error::WatchFailed(kube::Error::ReadEvents(std::io::ErrorKind::ConnectionReset.into()));
+    let mut pause = INITIAL_BACKOFF;
+    for expected in [None, Some("connection reset")] {
+        reflector.failed(Kind::Service, &reset, &mut pause);
+        assert_eq!(reflector.failures.current().as_deref(), expected);
+    }
+}

@@ -31,6 +31,9 @@ pub struct Bgp {
     /// Sentences about the sessions that are left to another BGP daemon on the node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub waits: Vec<String>,
+    /// The names of the node's BGPPeers that are disabled.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub disabled: Vec<String>,
     /// Number of connections from addresses of no peer; they were closed.
     pub unknown_sources: u64,
 }
@@ -71,6 +74,18 @@ pub struct BgpPeer {
     pub last_error_at: Option<String>,
     /// Error that prevents the session at present.
     pub problem: Option<String>,
+    /// Whether that error is a password that the peer does not have yet.
+    #[serde(skip)]
+    pub has_former_password: bool,
+    /// Whether the BGPPeerOptions drain the peer.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub drained: bool,
+    /// The reason why it still carries traffic then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drain_obstacle: Option<String>,
+    /// The peer whose session must be back before a change resets this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reset_awaits: Option<String>,
     /// The parameters of the session while it is Established.
     pub session: Option<BgpSession>,
     /// Routes by address family.
@@ -285,6 +300,20 @@ impl BgpPeer {
     /// Whether the session is Established.
     pub fn is_established(&self) -> bool {
         self.state == "Established"
+    }
+
+    /// Sentences about a drain of the peer, and about a change that the session does not have yet.
+    pub fn maintenance(&self) -> Vec<String> {
+        let mut sentences = Vec::new();
+        if let Some(obstacle) = self.drain_obstacle.as_ref().filter(|_| self.is_established()) {
+            sentences.push(format!("it has drain: true, but is still needed: {obstacle}"));
+        } else if self.drained {
+            sentences.push("it is drained by its BGPPeerOptions".to_owned());
+        }
+        if let Some(other) = &self.reset_awaits {
+            sentences.push(format!("a change that resets the session waits until the session with {other} is back"));
+        }
+        sentences
     }
 }
 

@@ -179,6 +179,14 @@ fault_codes! {
     Remedy:
     /// Look up the error among the [causes](troubleshooting.md#a-bgp-session-is-not-up).
     SessionDown: Fault, 30;
+    /// A session still has its former password, so it would not come up again.
+    Remedy:
+    /// Give the router the [new password](racks.md#passwords), or take the change back.
+    FormerPassword: Fault, 30;
+    /// A router that receives the node's address does not keep it while the speaker restarts.
+    Remedy:
+    /// Enable graceful restart on the router, [as a helper](racks.md#two-leaves).
+    WithoutGracefulRestart: Fault, 30;
     /// A speaker cannot send or receive ARP and NDP on an interface.
     Remedy:
     /// The message has the kernel's error. Grant `NET_RAW` if it is missing, or leave the interface out of the advertisement's
@@ -240,11 +248,12 @@ fault_codes! {
     Remedy:
     /// Restore the values with `enabled: true` before a node reboots. To remove the feature, set `enabled: false` afterwards.
     NotMaintained: Fault, 30, Each(NodeFault);
-    /// There is [no working route](routes.md#when-pods-are-not-reached) to the pods of a node, a kernel rejects routes to pods, [a
-    /// tunnel of Calico](calico.md#after-a-boot) is missing, or [probes through the pod network](failures.md#a-node-cannot-serve) get lost.
+    /// There is [no working route](routes.md#when-pods-are-not-reached) to the pods of a node, a kernel rejects routes to pods, a
+    /// [router lacks them](racks.md#what-the-checks-find), [a tunnel of Calico](calico.md#after-a-boot) is missing, or [probes through the pod network](failures.md#a-node-cannot-serve) get lost.
     Remedy:
     /// If packets get lost, open the network plugin's port between the nodes. If a route or a tunnel is missing, check that
     /// plugin's pod on the node. If ferrolb distributes the routes, `ferrolb explain-route` and `ferrolb bgp fib` have the cause.
+    /// If a router lacks the route, check its import filter.
     PodsUnreachable: Fault, 3, Each(PodsUnreachable);
     /// A BFD session is down although its BGP session is established.
     Remedy:
@@ -339,6 +348,14 @@ fault_codes! {
     /// Set the peer's `bfdProfile`, and enable BFD on the router. If the router has no BFD, set
     /// [`holdTime: 9s`](bgp.md#without-bfd), and leave graceful restart off.
     WithoutBfd: Remark, 10;
+    /// A peer is [drained or disabled](racks.md#maintenance), or its reset waits for another session.
+    Remedy:
+    /// After the maintenance, remove `drain` or `disabled` from the peer's BGPPeerOptions. If a reset waits, bring the other session up.
+    PeerMaintenance: Remark, 0;
+    /// A node has several uplinks, and Linux ends a masqueraded connection when its route changes from one to another.
+    Remedy:
+    /// Let the routers receive [the node's address](racks.md#two-leaves).
+    Masquerading: Remark, 10;
     /// The pod network is ferrolb's, and `status` cannot tell whether [NetworkPolicies are enforced](pod-network.md#networkpolicies).
     Remedy:
     /// Run it with the permission to list NetworkPolicies, DaemonSets, pods and Nodes in the whole cluster.

@@ -96,6 +96,13 @@ pub enum Request {
         /// Adj-RIB-Out or Adj-RIB-In.
         direction: Direction,
     },
+    /// Resets the session with a peer. The response is the peer's [`BgpPeer`] from before the reset.
+    BgpReset {
+        /// Name of the BGPPeer.
+        peer: String,
+        /// Whether the session stays up, and only the routes are exchanged again.
+        soft: bool,
+    },
     /// Requests a list of [`KernelRoute`]: the routes that the speaker installs.
     KernelRoutes,
     /// Requests a [`Drain`].

@@ -84,7 +84,7 @@ impl PingSeries {
 }
 
 const fn ping(destination: IpAddr) -> Echo {
-    Echo { destination, expires: false, is_large: true }
+    Echo { destination, ttl: None, is_large: true }
 }
 
 #[cfg(test)]

@@ -23,9 +23,9 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use ferrolb_gossip::{Check, ImpairmentCause, NodeName, Scope};
+use ferrolb_gossip::{Check, Facts, ImpairmentCause, NodeName, Scope};
 use ferrolb_netfilter::echo::{Echo, EchoResult};
-use ferrolb_source::Cluster;
+use ferrolb_source::{Cluster, Node};
 use ipnet::IpNet;
 
 use super::inputs::{FILTER_INTERVAL, RoundInputs};
@@ -35,9 +35,9 @@ use super::routes::Routes;
 use crate::plan::PROBE_CAUSES;
 
 /// Number of the nodes that are probed in an attempt.
-const PROBED_NODES: usize = 3;
+pub(super) const PROBED_NODES: usize = 3;
 /// Interval of the probes while they are answered.
-const REST_INTERVAL: Duration = Duration::from_secs(3);
+pub(super) const REST_INTERVAL: Duration = Duration::from_secs(3);
 /// Misses in a row that end a pass.
 const UNKNOWN_AFTER: u32 = 2;
 /// Misses that are a failure if they show a defect, with no pass between them. The first miss shows none: it lacks the further requests.
@@ -315,13 +315,17 @@ impl State {
 impl ProbedNode {
     /// The requests in the order of [`Answers`]. The probe comes first, since the node may limit the rate of its answers.
     const fn requests(&self) -> [Echo; 4] {
-        let probe = Echo { destination: self.destination, expires: true, is_large: true };
-        let to_node = Echo { destination: self.address, expires: false, is_large: false };
-        [probe, Echo { is_large: false, ..probe }, Echo { expires: false, ..probe }, to_node]
+        let probe = Echo { destination: self.destination, ttl: Some(1), is_large: true };
+        let to_node = Echo { destination: self.address, ttl: None, is_large: false };
+        [probe, Echo { is_large: false, ..probe }, Echo { ttl: None, ..probe }, to_node]
     }
 
     fn answers(&self, echoes: &Echoes) -> Answers {
-        let [probe, small_probe, pod, node] = self.requests().map(|request| echoes.get(&request).copied());
+        // An error of a router on the way says no more about the other node than silence does.
+        let [probe, small_probe, pod, node] = self.requests().map(|request| match echoes.get(&request) {
+            Some(EchoResult::Unreachable(_)) => Some(EchoResult::Timeout),
+            result => result.copied(),
+        });
         Answers { probe, small_probe, pod, node }
     }
 
@@ -331,7 +335,7 @@ impl ProbedNode {
             Some(EchoResult::TimeExceeded(source)) => self.sources.iter().any(|prefix| prefix.contains(&source)),
             // The destination is an address of the node itself.
             Some(EchoResult::Reply) => true,
-            Some(EchoResult::Timeout | EchoResult::SendError) | None => false,
+            Some(EchoResult::Timeout | EchoResult::Unreachable(_) | EchoResult::SendError) | None => false,
         }
     }
 }
@@ -343,11 +347,21 @@ fn reaches(cluster: &Cluster, name: &NodeName, family: Scope) -> Option<Check> {
 }
 
 /// Whether the probes of another member get answers from a node.
-fn is_reached_by_others(name: &NodeName, family: Scope, inputs: RoundInputs<'_>) -> bool {
+pub(super) fn is_reached_by_others(name: &NodeName, family: Scope, inputs: RoundInputs<'_>) -> bool {
     reaches(inputs.cluster, name, family).is_some_and(|check| passes_elsewhere(inputs.view, check))
 }
 
-/// The members that follow this node by name, and whose pods have a route. The preferred ones come first, and members that fail the probe
+/// Whether a member has no impairment that explains its silence.
+pub(super) fn may_answer(facts: &Facts) -> bool {
+    !facts.awaits_felix && facts.impairments.iter().flatten().all(|found| !SILENCING.contains(&found.cause))
+}
+
+/// The addresses of a member itself.
+pub(super) fn own_addresses(facts: &Facts, object: &Node) -> impl Iterator<Item = IpNet> {
+    facts.addresses.iter().chain(&facts.tunnel_addresses).copied().chain(object.addresses()).map(IpNet::from)
+}
+
+/// The members that follow this node by name, and whose pods have a route that passes no router. The preferred ones come first, and members that fail the probe
 /// themselves last.
 fn choose_nodes(
     family: Scope,
@@ -357,12 +371,13 @@ fn choose_nodes(
     is_preferred: impl Fn(&NodeName) -> bool,
 ) -> Vec<ProbedNode> {
     let RoundInputs { cluster, view, .. } = inputs;
+    let via_router = routes.via_router(family);
     let mut members = Vec::new();
     for (name, prefixes) in routes.to_pods(family) {
         let (Some(member), Some(facts)) = (view.members.get(name), view.facts.get(name)) else { continue };
-        let has = |causes: &[_]| facts.impairments.iter().flatten().any(|found| causes.contains(&found.cause));
-        if !facts.awaits_felix && !has(&SILENCING) {
-            let rank = (has(&PROBE_CAUSES), !is_preferred(&member.name), member.name < view.me.name);
+        if may_answer(facts) && !via_router.contains(name) {
+            let fails = facts.impairments.iter().flatten().any(|found| PROBE_CAUSES.contains(&found.cause));
+            let rank = (fails, !is_preferred(&member.name), member.name < view.me.name);
             members.push((rank, member, facts, prefixes));
         }
     }
@@ -379,8 +394,7 @@ fn choose_nodes(
         let in_tunnel = facts.tunnel_addresses.iter().copied().find(|address| is_routed(*address));
         let Some(destination) = pod.or(unused).or(in_tunnel) else { continue };
 
-        let own = facts.addresses.iter().chain(&facts.tunnel_addresses).copied().chain(object.addresses());
-        sources.extend(own.map(IpNet::from));
+        sources.extend(own_addresses(facts, object));
         let is_in_use = pod.is_some() || unused.is_none();
         probed.push(ProbedNode {
             name: member.name.clone(),

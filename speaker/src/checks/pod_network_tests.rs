@@ -24,8 +24,8 @@ enum Network {
 use Network::{Healthy, Nothing, OnlyNodes, OnlyPings, OnlySmall, Router};
 
 impl Network {
-    fn result(self, Echo { destination, expires, is_large }: Echo) -> EchoResult {
-        match (self, expires, is_large) {
+    fn result(self, Echo { destination, ttl, is_large }: Echo) -> EchoResult {
+        match (self, ttl.is_some(), is_large) {
             (Nothing, ..) | (OnlySmall | OnlyNodes, _, true) | (OnlyNodes | OnlyPings, true, _) => EchoResult::Timeout,
             (Router, true, _) => EchoResult::TimeExceeded([192, 0, 2, 254].into()),
             (_, true, _) => EchoResult::TimeExceeded(destination),

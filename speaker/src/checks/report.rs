@@ -50,8 +50,21 @@ pub struct CheckReport {
     /// Whether that probe gets no answer, perhaps because of a filter, so that it has no result.
     pub is_probe_unanswered: bool,
 
+    /// The members that answer, and whose pods get no packets from the routers, by family.
+    pub lost_at_routers: BTreeMap<NodeName, BTreeMap<Scope, Loss>>,
+    /// The members for which a filter may explain that, so that there is no result.
+    pub silent_behind_routers: BTreeSet<NodeName>,
     /// The members whose pods are out of reach, with the families. [`Scope::All`] includes the host's network.
     pub sick_nodes: BTreeMap<NodeName, BTreeSet<Scope>>,
+}
+
+/// The reason why routers lose the packets to the pods of a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Loss {
+    /// The node has no session by which a router could learn the route.
+    NoSession,
+    /// A router seems to lack the route all the same. A new filter for ICMP looks alike, so the pods stay in use.
+    NoRoute,
 }
 
 /// A port that fails. Prints as a sentence.

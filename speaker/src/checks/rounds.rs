@@ -24,6 +24,7 @@ use super::inputs::RoundInputs;
 use super::pod_network::PodProbe;
 use super::pods::Echoes;
 use super::report::CheckReport;
+use super::routed_pods::RoutedProbe;
 use super::routes::Routes;
 use super::sick_nodes::SickNodes;
 use super::unrouted_pods::UnroutedPods;
@@ -42,8 +43,8 @@ const BLIND_AFTER: u32 = 4;
 pub struct Rounds {
     dry_runs: DryRuns,
     routes: Routes,
-    /// The probe of each announced family.
-    probes: BTreeMap<Scope, PodProbe>,
+    /// The probes of each announced family.
+    probes: BTreeMap<Scope, (PodProbe, RoutedProbe)>,
     sick_nodes: SickNodes,
     unrouted_pods: UnroutedPods,
     /// The Services for which the node waits until kube-proxy serves them.
@@ -179,7 +180,9 @@ impl Rounds {
         let mut requests = self.sick_nodes.begin(now, inputs, &self.routes);
         requests.extend(self.unrouted_pods.begin(now));
         for &family in &self.announced {
-            requests.extend(self.probes.entry(family).or_default().begin(now, family, inputs, &self.routes));
+            let (direct, routed) = self.probes.entry(family).or_default();
+            requests.extend(direct.begin(now, family, inputs, &self.routes));
+            requests.extend(routed.begin(now, family, inputs, &self.routes));
         }
         requests
     }
@@ -189,8 +192,9 @@ impl Rounds {
         self.sick_nodes.handle(echoes);
         self.unrouted_pods.handle(echoes);
         let may_be_stale = self.may_be_stale(now);
-        for (&family, probe) in &mut self.probes {
-            probe.handle(family, inputs, &self.routes, echoes, may_be_stale);
+        for (&family, (direct, routed)) in &mut self.probes {
+            direct.handle(family, inputs, &self.routes, echoes, may_be_stale);
+            routed.handle(now, family, inputs, echoes, may_be_stale);
         }
     }
 
@@ -224,8 +228,9 @@ impl Rounds {
         }
         report.newly_translated = self.newly_translated(inputs);
 
-        for (&family, probe) in &self.probes {
-            probe.report(family, &mut report);
+        for (&family, (direct, routed)) in &self.probes {
+            direct.report(family, &mut report);
+            routed.report(family, inputs, &mut report);
         }
         self.sick_nodes.report(inputs.view, &mut report);
         self.unrouted_pods.report(self.routes.unrouted(&self.announced, inputs), &mut report);

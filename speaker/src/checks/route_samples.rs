@@ -51,8 +51,8 @@ pub(super) enum SampleKind {
 /// The kind of route that leads to a sample.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Route {
-    /// A route that was made for pods, with the index of its first link.
-    ToPods { prefix: IpNet, link: Option<u32> },
+    /// A route that was made for pods, with the index of its first link. `via_router`: packets go to a router, without a tunnel.
+    ToPods { prefix: IpNet, link: Option<u32>, via_router: bool },
     /// The route to a network of hosts, or to this node's own containers. An EndpointSlice may name any address.
     Other,
     /// No route, or the default route.
@@ -154,10 +154,14 @@ impl Sample {
         let is_on_link =
             !route.has_gateway && route.links.iter().filter_map(|index| links.get(*index)).any(|it| it.arp);
         if covers_node || self.kind != SampleKind::PodCidr && is_on_link {
-            Route::Other
-        } else {
-            Route::ToPods { prefix: route.prefix, link: route.links.first().copied() }
+            return Route::Other;
         }
+
+        let own = node.and_then(|node| node.addresses().min_by_key(|own| !self.family.contains(*own)));
+        let to_node = own.filter(|own| route.has_gateway && links.to_neighbour(*own).is_none()).and_then(look_up);
+        let via_router =
+            to_node.is_some_and(|it| it.has_gateway && it.links.iter().any(|link| route.links.contains(link)));
+        Route::ToPods { prefix: route.prefix, link: route.links.first().copied(), via_router }
     }
 }
 

@@ -60,6 +60,38 @@ impl Routes {
         routes
     }
 
+    /// The nodes for whose pods this node has a route to a router.
+    pub(super) fn via_router(&self, family: Scope) -> BTreeSet<&str> {
+        let routed =
+            self.samples.of(family).filter(|(_, route)| matches!(route, Route::ToPods { via_router: true, .. }));
+        routed.map(|(sample, _)| &*sample.node).collect()
+    }
+
+    /// The nodes whose endpoints only routers can deliver, each with the routes to its pods. Those are none in a cluster without tunnels
+    /// that leaves all pods of other subnets to the default route.
+    pub(super) fn behind_routers(&self, family: Scope, inputs: RoundInputs<'_>) -> BTreeMap<&str, Vec<IpNet>> {
+        let mut routed = self.to_pods(family);
+        let has_tunnels = inputs.view.facts.values().any(|facts| !facts.tunnel_addresses.is_empty());
+        let uses_default = !has_tunnels && routed.keys().all(|name| self.is_neighbour(name, inputs));
+
+        let mut found = BTreeMap::new();
+        for (sample, route) in self.samples.of(family).filter(|(sample, _)| sample.kind == SampleKind::Endpoint) {
+            let name = &*sample.node;
+            match route {
+                Route::ToPods { via_router: true, .. } => found.extend(routed.remove_entry(name)),
+                Route::Missing if uses_default && !self.is_neighbour(name, inputs) => {
+                    found.insert(name, Vec::new());
+                }
+                Route::ToPods { .. } | Route::Missing | Route::Other => {}
+            }
+        }
+        found
+    }
+
+    fn is_neighbour(&self, name: &str, inputs: RoundInputs<'_>) -> bool {
+        self.node_addresses.get(name).is_some_and(|address| inputs.links.to_neighbour(*address).is_some())
+    }
+
     /// The tunnels that lead to pods, each with this node's address in it. Flannel and Calico give a tunnel a single address, and an
     /// uplink has the Node's address or a subnet.
     pub(super) fn tunnels<'a>(&self, family: Scope, inputs: RoundInputs<'a>) -> Vec<(&'a Link, IpAddr)> {
@@ -108,9 +140,7 @@ impl Routes {
             if routed.is_empty() && of_others.is_empty() {
                 continue;
             }
-            let is_neighbour = |name: &str| {
-                self.node_addresses.get(name).is_some_and(|address| inputs.links.to_neighbour(*address).is_some())
-            };
+            let is_neighbour = |name: &str| self.is_neighbour(name, inputs);
             let crosses_routers = routed.keys().any(|name| !is_neighbour(name));
 
             for (namespace, by_node) in &self.samples.unrouted {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use ferrolb_netfilter::table::Family;
 
 use crate::admin::{Fault, FaultCode};
+use crate::checks::Loss;
 use crate::network::Obstacle;
 use crate::node::Node;
 use crate::plan::Avoidance;
@@ -54,6 +55,12 @@ pub(super) fn check(node: &Node, state: &AvoidanceState, faults: &mut Vec<Fault>
         for name in sick.into_iter().filter(|name| !outages.contains_key(*name)) {
             let message =
                 "its endpoints are not avoided, since more than a third of the nodes are sick, dead or without a route";
+            faults.push(Fault::new(FaultCode::AvoidanceLimited, "Node", name, message));
+        }
+        let lost = node.checks().report.iter().flat_map(|report| &report.lost_at_routers);
+        let without_session = lost.filter(|(_, losses)| losses.values().any(|loss| *loss == Loss::NoSession));
+        for (name, _) in without_session.filter(|(name, _)| !outages.contains_key(*name)) {
+            let message = "its endpoints are not avoided, since more than half of the nodes are out of reach";
             faults.push(Fault::new(FaultCode::AvoidanceLimited, "Node", name, message));
         }
     }

@@ -8,8 +8,8 @@ use ferrolb_l2::CheckResult;
 use ipnet::IpNet;
 
 use crate::admin::{Fault, FaultCode, listed};
-use crate::checks::CheckReport;
 use crate::checks::links::Uplink;
+use crate::checks::{CheckReport, Loss};
 use crate::network::Obstacle;
 use crate::node::{Node, Time};
 use crate::plan::{Evidence, Snapshot};
@@ -197,6 +197,7 @@ fn of_report(node: &Node, report: &CheckReport, faults: &mut Vec<Fault>) {
         faults.push(Fault::new(FaultCode::PodNetwork, "Node", &snapshot.me, message));
     }
 
+    of_routers(node, report, faults);
     of_unrouted_pods(node, report, faults);
 
     // ferrolb knows the causes for its own routes. The pods of a node in another subnet may be known to the router.
@@ -209,6 +210,34 @@ fn of_report(node: &Node, report: &CheckReport, faults: &mut Vec<Fault>) {
             let message = "the route to its pods is missing; check the pod of its network plugin";
             faults.push(Fault::new(FaultCode::PodsUnreachable, "Node", name, message));
         }
+    }
+}
+
+/// Adds the results of the probe across routers.
+fn of_routers(node: &Node, report: &CheckReport, faults: &mut Vec<Fault>) {
+    const FILTER: &str =
+        "check that the import filter of its leaf accepts the pod networks, and that the leaf passes them on";
+    for (name, losses) in &report.lost_at_routers {
+        for (family, loss) in losses {
+            let networks = node.plan().pod_networks.get(name.as_str()).into_iter().flat_map(|it| &it.networks);
+            let networks: Vec<String> =
+                networks.filter(|it| family.contains(it.addr())).map(IpNet::to_string).collect();
+            let pods = match &networks[..] {
+                [] => "its pods".to_owned(),
+                networks => format!("its pods in {}", listed(&networks.iter().map(String::as_str).collect::<Vec<_>>())),
+            };
+
+            let message = match loss {
+                Loss::NoRoute => format!("it answers, but the routers do not deliver to {pods}; {FILTER}"),
+                Loss::NoSession => format!("it has no session with a router, so other racks have no route to {pods}"),
+            };
+            faults.push(Fault::new(FaultCode::PodsUnreachable, "Node", name, message));
+        }
+    }
+    for name in &report.silent_behind_routers {
+        let message =
+            format!("probes to its pods get no answer, and are not judged; if they are out of reach, {FILTER}");
+        faults.push(Fault::new(FaultCode::ChecksLimited, "Node", name, message));
     }
 }
 

@@ -125,13 +125,18 @@ pub fn kernel_settings(node: &Node, drivers: &DriverState) -> Vec<KernelSetting>
     if let Some(config) = &node.snapshot().config {
         settings.extend(return_routes.problems(config, node.links().all(), &drivers.sysctls));
     }
+    let of_uplinks = super::uplinks::reverse_path(node, &drivers.sysctls);
     for family in [Family::V4, Family::V6] {
         for SysctlWarning { interface, kind, message } in
             harmful_sysctls(node, &drivers.sysctls, family, &return_routes)
         {
-            settings.push(KernelSetting { interface, kind: kind.to_string(), message });
+            let kind = kind.to_string();
+            if !of_uplinks.iter().any(|known| known.interface == interface && known.kind == kind) {
+                settings.push(KernelSetting { interface, kind, message });
+            }
         }
     }
+    settings.extend(of_uplinks);
     settings
 }
 

@@ -21,6 +21,7 @@ mod return_path;
 mod sessions;
 mod speaker;
 mod subnets;
+mod uplinks;
 
 pub(crate) use self::addresses::in_use;
 pub use self::avoidance::AvoidanceState;
@@ -44,6 +45,7 @@ pub fn of_node(now: Time, node: &Node, drivers: &DriverState) -> Vec<Fault> {
     avoidance::check(node, &drivers.avoidance, &mut faults);
     pods::check(node, drivers, &mut faults);
     sessions::check(node, drivers, &mut faults);
+    faults.extend(uplinks::masquerading(node, drivers));
     checks::check(now, node, &mut faults);
     control_plane::check(node, drivers, &mut faults);
 
@@ -52,6 +54,7 @@ pub fn of_node(now: Time, node: &Node, drivers: &DriverState) -> Vec<Fault> {
         nodes::check(node, drivers, &mut faults);
         addresses::check(now, node, drivers, &mut faults);
         subnets::check(node, &mut faults);
+        faults.extend(uplinks::unanswered_address(node));
     }
 
     faults.sort();

@@ -26,7 +26,7 @@ pub(super) fn check(node: &Node, drivers: &DriverState, faults: &mut Vec<Fault>)
         }
     }
 
-    if let Some(other) = node.behind_router_without_routes() {
+    if let Some(other) = node.behind_router_without_routes().filter(|_| node.plan().bgp.disabled.is_empty()) {
         let message = format!(
             "a router is between its pods and those of {other}, and learns no route to them from this node; give the routers a \
              static route to each podCIDR, or make them BGPPeers without advertisePodNetworks: false"

@@ -19,6 +19,12 @@ pub(super) fn check(node: &Node, drivers: &DriverState, faults: &mut Vec<Fault>)
     if advertises && snapshot.cluster.nodes.len() != 1 {
         faults.extend(drivers.bgp.peers.iter().filter_map(without_bfd));
     }
+    for name in &node.plan().bgp.disabled {
+        let message = "there is no session, because its BGPPeerOptions have disabled: true";
+        faults.push(Fault::new(FaultCode::PeerMaintenance, "BGPPeer", name, message));
+    }
+    faults.extend(drivers.bgp.peers.iter().filter_map(|peer| without_graceful_restart(node, peer)));
+
     for wait in &node.plan().bgp.waits {
         faults.push(match wait {
             Wait::Bird(port) | Wait::Mesh(port) => Fault::new(FaultCode::OtherDaemon, "Port", port, wait.to_string()),
@@ -52,6 +58,15 @@ pub(crate) fn awaited_compat(snapshot: &Snapshot, has_compat: bool) -> Option<&'
 /// The faults of BGP and BFD.
 pub fn of_sessions(bgp: &Bgp) -> Vec<Fault> {
     let mut faults: Vec<Fault> = bgp.peers.iter().filter_map(of_peer).collect();
+    for peer in &bgp.peers {
+        let mut add = |code, message| faults.push(Fault::new(code, "BGPPeer", &peer.name, message));
+        for sentence in peer.maintenance() {
+            add(FaultCode::PeerMaintenance, sentence);
+        }
+        if let Some(problem) = peer.problem.as_ref().filter(|_| peer.has_former_password) {
+            add(FaultCode::FormerPassword, problem.clone());
+        }
+    }
     for listener in &bgp.listeners {
         if let Some(error) = &listener.error {
             let vrf = listener.device.as_ref().map_or_default(|device| format!(" in VRF {device}"));
@@ -89,6 +104,16 @@ fn of_peer(peer: &BgpPeer) -> Option<Fault> {
         peer.remote
     );
     Some(Fault::new(FaultCode::BfdDown, "BGPPeer", &peer.name, message))
+}
+
+/// The fault of a router that would lose the node's address with the next restart of the speaker.
+fn without_graceful_restart(node: &Node, peer: &BgpPeer) -> Option<Fault> {
+    let planned = node.plan().bgp.sessions.get(peer.name.as_str())?;
+    let is_unhelped = peer.session.as_ref()?.stale_time == 0 && peer.reset_awaits.is_none();
+    let message = "the router is no graceful restart helper, so it drops the node's address while the speaker restarts; enable \
+        graceful restart on it";
+    (planned.peer.options.advertise_node_address && is_unhelped)
+        .then(|| Fault::new(FaultCode::WithoutGracefulRestart, "BGPPeer", &peer.name, message))
 }
 
 /// The remark on a router that only the hold timer tells of a crash.

@@ -54,7 +54,7 @@ impl Node {
             self.outputs.push_back(Output::Plan(Arc::clone(&self.plan)));
         }
         // The pods of a drained node need their routes as long as they run.
-        self.sessions.shut_down(now, drained && self.plan.kernel.owner != Owner::Ferrolb);
+        self.sessions.shut_down(now, drained && self.plan.kernel.owner != Owner::Ferrolb, &self.plan.bgp);
         self.outputs.extend(self.sessions.take_outputs());
     }
 

@@ -8,6 +8,7 @@ use ferrolb_source::Family;
 use ipnet::IpNet;
 
 use super::Node;
+use crate::checks::Loss;
 use crate::plan::{Outage, reset_after};
 
 /// Time for which a dead node's idle clients wait for an API server. Kubernetes would have given the node up by then.
@@ -61,6 +62,21 @@ impl Node {
             }
         }
         all.extend(unrouted.into_iter().map(|(name, pods)| (name, Outage::Unrouted(pods))));
+
+        // The nodes of a rack may lose their sessions together, and one of two racks is half of the nodes.
+        let mut lost = BTreeMap::new();
+        for (name, losses) in report.lost_at_routers.iter().filter(|(name, _)| !all.contains_key(*name)) {
+            let families: Vec<&Scope> =
+                losses.iter().filter(|(_, loss)| **loss == Loss::NoSession).map(|(it, _)| it).collect();
+            match families[..] {
+                [] => None,
+                [Scope::Prefix(family)] => lost.insert(name.clone(), Outage::Sick(Some(Family::of(family.addr())))),
+                _ => lost.insert(name.clone(), Outage::Sick(None)),
+            };
+        }
+        if (all.len() + lost.len()) * 2 <= nodes {
+            all.extend(lost);
+        }
         all
     }
 

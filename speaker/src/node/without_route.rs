@@ -92,7 +92,7 @@ impl Node {
         let missing =
             me.networks.iter().filter_map(|network| me.next_hop(network)).find(|ip| self.links.is_gone(*ip))?;
         Some(format!(
-            "its InternalIP {missing} is on none of its interfaces, and routes to its pods lead there; correct the kubelet's --node-ip"
+            "its InternalIP {missing} is on none of its interfaces, and routes to its pods lead there; add it, or correct the kubelet's --node-ip"
         ))
     }
 

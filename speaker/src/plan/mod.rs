@@ -70,7 +70,7 @@ pub use kept_connections::{Destinations, FailedProofs};
 pub(crate) use kept_connections::{NotKept, port_that_resets};
 pub use lookup::find_service;
 pub use outage::Outage;
-pub(crate) use packet_rules::{DEFAULT_INSTANCE, KEEP_CONNECTIONS, RETURN_PATH, table_name};
+pub(crate) use packet_rules::{DEFAULT_INSTANCE, KEEP_CONNECTIONS, RETURN_PATH, node_address, table_name};
 pub use packet_rules::{Ping, PodNetwork, PodNetworkPlan, TablePlan};
 pub use pod_networks::{NodeFault, PodNetworks, PodNode};
 pub use priority::Demotion;
@@ -372,6 +372,7 @@ impl NodePlan {
     fn add_kernel_state(&mut self, snapshot: &Snapshot, config: &Config) {
         self.kernel = Arc::new(KernelPlan {
             return_path: snapshot.config.as_deref().and_then(|config| packet_rules::return_path(snapshot, config)),
+            preferred_source: sources::preferred_source(snapshot, config),
             ..sources::kernel_plan(snapshot, config, &self.pod_networks)
         });
         self.tables = Arc::new(TablePlan::new(snapshot, self));

@@ -20,7 +20,7 @@ pub enum Outage {
     Booting,
     /// The node is a member, and its link loses frames.
     Lossy,
-    /// The node is a member, and passes nothing to its pods in this family; `None`: in both. The host's network is not affected.
+    /// The node is a member, and it or a router passes nothing to its pods in this family; `None`: in both. The host's network is not affected.
     Sick(Option<Family>),
     /// This node has no route to these pods of the node, and they miss its pings.
     Unrouted(BTreeSet<IpAddr>),

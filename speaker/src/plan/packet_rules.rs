@@ -1,4 +1,4 @@
-//! The packet rules of a node: the return path, ping, routing loops, and the pod network.
+//! The packet rules of a node: the return path, ping, routing loops, its own address, and the pod network.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use ferrolb_config::Config;
 use ferrolb_fib::links::Links;
+use ferrolb_fib::preferred_source::PreferredSource;
 use ferrolb_fib::return_path::ReturnPath;
+use ferrolb_netfilter::node_address::{self, NodeAddress};
 use ferrolb_netfilter::numbers::RETURN_PATH_MASK;
 use ferrolb_netfilter::reconciler::{Desired, Lifetime};
 use ferrolb_netfilter::table::{Tables, Translation};
@@ -16,6 +18,7 @@ use ipnet::IpNet;
 use super::NodePlan;
 use super::pod_networks::PodNetworks;
 use super::snapshot::Snapshot;
+use super::sources::preferred_source;
 
 /// The gossip port whose tables and device have no number of their own.
 pub(crate) const DEFAULT_INSTANCE: u16 = 7946;
@@ -32,6 +35,10 @@ pub struct TablePlan {
     pub announced: BTreeSet<IpNet>,
     /// The gateways of replies; `None`: no values mention them.
     pub return_path: Option<ReturnPath>,
+    /// The source of what kube-proxy would masquerade; `None`: there is no configuration yet.
+    pub preferred_source: Option<PreferredSource>,
+    /// Whether rules that keep connections stay while the speaker restarts.
+    pub keeps_connections: bool,
 }
 
 /// The addresses of Services that a node answers ping for.
@@ -66,13 +73,21 @@ pub struct PodNetwork {
     pub mtu: Option<u16>,
     /// The destinations that see the addresses of pods; `None`: all do.
     pub unmasqueraded: Option<Vec<IpNet>>,
+    /// The source of masqueraded connections on the links to routers that receive the node's address.
+    pub preferred_source: PreferredSource,
     /// Whether the container runtime is containerd.
     pub has_containerd: bool,
 }
 
 impl TablePlan {
     pub(super) fn new(snapshot: &Snapshot, plan: &NodePlan) -> Self {
-        Self { ping: ping(snapshot, plan), announced: announced(plan), return_path: plan.kernel.return_path.clone() }
+        Self {
+            ping: ping(snapshot, plan),
+            announced: announced(plan),
+            return_path: plan.kernel.return_path.clone(),
+            preferred_source: Some(plan.kernel.preferred_source.clone()),
+            keeps_connections: snapshot.options.keep_connections,
+        }
     }
 
     /// The tables of the installation with this gossip port. `uplinks` are the links to routers. `translation` asks the kernel, and is called
@@ -100,6 +115,15 @@ impl TablePlan {
                 lifetime: Lifetime::Installation(RETURN_PATH),
                 tables: self.return_path.as_ref().map(|path| Arc::new(return_path_tables(path, links))),
             },
+            Desired {
+                name: table_name(node_address::TABLE, instance),
+                lifetime: if self.keeps_connections {
+                    Lifetime::Installation(KEEP_CONNECTIONS)
+                } else {
+                    Lifetime::Process
+                },
+                tables: self.preferred_source.as_ref().map(|source| Arc::new(node_address(source, links).tables())),
+            },
         ]
     }
 }
@@ -107,6 +131,16 @@ impl TablePlan {
 /// The name of a table for the installation with this gossip port.
 pub(crate) fn table_name(table: &str, instance: u16) -> String {
     if instance == DEFAULT_INSTANCE { table.to_owned() } else { format!("{table}-{instance}") }
+}
+
+/// The addresses and uplinks of a preferred source that the node has.
+pub(crate) fn node_address(source: &PreferredSource, links: &Links) -> NodeAddress {
+    let mut own = NodeAddress { addresses: source.present(links), ..NodeAddress::default() };
+    for link in source.uplinks(links) {
+        own.uplinks.push(link.name.clone());
+        own.link_addresses.extend(link.addresses.iter().map(IpNet::addr).filter(|it| !source.addresses.contains(it)));
+    }
+    own
 }
 
 fn ping_tables(plan: &Ping, links: &Links, translation: impl Fn() -> Translation) -> Tables {
@@ -188,6 +222,7 @@ pub(super) fn pod_network(snapshot: &Snapshot, config: &Config, pods: &PodNetwor
         networks: pods.own().to_vec(),
         node_addresses: snapshot.node(&snapshot.me).map_or_default(|node| node.internal_ips.clone()),
         mtu: spec.mtu,
+        preferred_source: preferred_source(snapshot, config),
         has_containerd: snapshot.node(&snapshot.me).is_some_and(|node| node.has_containerd),
         unmasqueraded: spec.masquerade.then(|| exceptions.copied().collect()),
     })

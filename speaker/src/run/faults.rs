@@ -43,10 +43,11 @@ impl Speaker {
     fn sysctls(&self) -> Sysctls {
         let links = self.node.links();
         let return_routes = ReturnRoutes::of(&self.node);
-        let others = links
-            .all()
-            .iter()
-            .filter(|link| link.name == IPVS_DEVICE || return_routes.gateways_on(link).next().is_some());
+        let others = links.all().iter().filter(|link| {
+            link.name == IPVS_DEVICE
+                || self.node.network().uplinks.to_peers.contains(&link.index)
+                || return_routes.gateways_on(link).next().is_some()
+        });
         let interfaces = links.usable().map(|interface| &*interface.name).chain(others.map(|link| &*link.name));
         read_sysctls(interfaces)
     }

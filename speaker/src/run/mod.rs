@@ -259,6 +259,7 @@ async fn open(
         return Ok((Source::empty(&NAME.namespace, io, end.clone()), None, failure));
     }
 
+    routes::use_link_addresses(args.ml_bindport);
     let namespace = configured_namespace(args.namespace.clone());
     match args.source.parse()? {
         Location::Directory(path) => {

@@ -44,8 +44,10 @@ impl Speaker {
             Request::Layer2 => json(self.layer2()),
             Request::Bgp => {
                 let waits = self.node.plan().bgp.waits.iter().map(ToString::to_string).collect();
-                json(Bgp { waits, ..bgp.describe(sessions) })
+                let disabled = self.node.plan().bgp.disabled.iter().cloned().collect();
+                json(Bgp { waits, disabled, ..bgp.describe(sessions) })
             }
+            Request::BgpReset { peer, soft } => bgp.reset(sessions, &peer, soft).await.and_then(json),
             Request::BgpRoutes { peer, direction } => bgp.adjacent_routes(sessions, &peer, direction),
             Request::BgpTables { peer, direction } => bgp.tables(sessions, peer.as_deref(), direction),
             Request::BgpDump { peer } => {

@@ -11,11 +11,14 @@ use ferrolb_fib::plan::{Desired, KernelPlan};
 use ferrolb_fib::reconciler::{Input, Reconciler, Report};
 use ferrolb_fib::return_path::ReturnPath;
 use ferrolb_fib::tunnel::TunnelRoutes;
+use ferrolb_netfilter::driver::Nftables;
+use ferrolb_netfilter::node_address;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::clock::{now, sleep_until};
 use super::host::spawn_thread;
 use crate::LearnedRoutes;
+use crate::plan::table_name;
 
 /// Requests that may wait for the thread.
 const REQUESTS: usize = 4;
@@ -105,6 +108,18 @@ impl Routes {
             requests.send(reply).await.ok()?;
             fib.await.ok()?
         }
+    }
+}
+
+/// Lets the node's new connections have the address of a link, as at its boot. `instance` is the gossip port.
+///
+/// Routers drop the node's own address when its speaker stays away. With that address as their source, neither the kubelet nor the next
+/// speaker would then reach the API server. So this runs when a speaker ends, and when one starts, since the last may have been killed.
+pub(super) fn use_link_addresses(instance: u16) {
+    if Nftables::default().exists(&table_name(node_address::TABLE, instance))
+        && let Err(error) = ferrolb_fib::driver::remove_preferred_source()
+    {
+        tracing::warn!(%error, "the routes keep the node's address as their source");
     }
 }
 

@@ -101,10 +101,12 @@ impl Speaker {
             links,
             daemon_set,
             endpoint,
+            address,
             ..
         } = self;
         // Before BGP, also after an error.
         drop(routes);
+        routes::use_link_addresses(address.port());
         l2.shutdown().await;
         drop(endpoint);
         if let Err(error) = gossip.shutdown().await {

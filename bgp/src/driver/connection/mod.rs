@@ -1,5 +1,6 @@
 //! One TCP connection of a peer, with its receive buffer and its send queue.
 
+mod key_change;
 mod outgoing;
 
 use std::io;
@@ -12,9 +13,10 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::time;
 
+use self::key_change::{KeyChange, Step};
 use self::outgoing::Outgoing;
-use super::socket;
 use super::transport::Password;
+use super::{socket, sys};
 use crate::session::Endpoints;
 
 /// Time limit for writing the last messages of a closing connection.
@@ -33,6 +35,8 @@ pub(super) struct Connection {
     outgoing: Outgoing,
     /// Whether the session was informed that messages wait for the socket.
     pub(super) pending: bool,
+    /// `None`: the connection has the configured key, or none.
+    key_change: Option<KeyChange>,
 }
 
 // === impl Connection ===
@@ -56,6 +60,7 @@ impl Connection {
             incoming: BytesMut::new(),
             outgoing: Outgoing::default(),
             pending: false,
+            key_change: None,
         })
     }
 
@@ -64,8 +69,15 @@ impl Connection {
         socket::has_lost_device(&self.stream)
     }
 
-    pub(super) fn is_unacknowledged(&self) -> bool {
-        socket::is_unacknowledged(&self.stream)
+    /// The number of segments in a row that the peer has not acknowledged. A change of the key advances by it.
+    pub(super) fn check_acknowledgements(&mut self) -> u8 {
+        let unacknowledged = sys::unacknowledged(&self.stream).unwrap_or_default();
+        match self.key_change.as_mut().map(|change| change.step(unacknowledged)) {
+            Some(Step::Use(key)) => self.set_key(&key),
+            Some(Step::Done) => self.key_change = None,
+            Some(Step::Wait) | None => {}
+        }
+        unacknowledged
     }
 
     /// Queues a control message, which is sent ahead of UPDATEs.
@@ -123,8 +135,30 @@ impl Connection {
         socket::set_user_timeout(&self.stream, timeout)
     }
 
-    pub(super) fn change_key(&self, password: &Password) -> io::Result<()> {
-        socket::change_key(&self.stream, self.endpoints.remote.ip(), password)
+    /// Goes on with the key that the connection has, until the peer has the `new` one.
+    pub(super) fn begin_key_change(&mut self, before: &Password, new: &Password) {
+        let former = self.key_change.take().map_or_else(|| before.clone(), KeyChange::into_former);
+        self.set_key(&former);
+        self.key_change = (former != *new).then(|| KeyChange::new(former, new.clone()));
+    }
+
+    /// Replaces the key at once, for a peer that gets it at the same time. Keepalives show if it has not.
+    pub(super) fn replace_key(&self, new: &Password) {
+        self.set_key(new);
+        if let Err(error) = socket::set_keepalive(&self.stream) {
+            tracing::debug!(error = &error as &dyn std::error::Error, "TCP keepalives were not turned on");
+        }
+    }
+
+    pub(super) const fn has_former_key(&self) -> bool {
+        self.key_change.is_some()
+    }
+
+    fn set_key(&self, key: &Password) {
+        let remote = self.endpoints.remote;
+        if let Err(error) = socket::change_key(&self.stream, remote.ip(), key) {
+            tracing::warn!(%remote, error = &error as &dyn std::error::Error, "the kernel rejected a TCP MD5 key");
+        }
     }
 
     /// Writes the last messages, closes this side, and waits until the peer has closed its side, all within a second. Closing with unread

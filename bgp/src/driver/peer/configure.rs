@@ -3,14 +3,14 @@
 use std::net::{IpAddr, SocketAddr, SocketAddrV6};
 use std::sync::Arc;
 
-use super::super::config::{BfdState, PeerConfig};
+use super::super::config::BfdState;
 use super::super::interface;
 use super::super::socket::with_scope;
 use super::super::status::Problem;
 use super::super::transport::{Remote, Ttl};
 use super::{DirectLink, PeerSpec, Task};
 use crate::rib::LocalAddresses;
-use crate::session::{Change, ConnectionId, Endpoints, Input, Stop};
+use crate::session::{Change, Endpoints, Input, Stop};
 use crate::wire::Family;
 use crate::wire::PerFamily;
 
@@ -107,27 +107,12 @@ impl Task {
             if !resets {
                 self.input(Input::Stop(Stop::Reconfigured));
             }
-        } else if old.transport.password != new.transport.password {
-            self.change_key(&new);
+        } else if let (Some(former), Some(password)) = (&old.transport.password, &new.transport.password)
+            && former != password
+        {
+            self.change_key(former, password);
         }
         self.update_addresses();
-    }
-
-    /// Changes the TCP MD5 key of all connections.
-    fn change_key(&mut self, config: &PeerConfig) {
-        let Some(password) = &config.transport.password else { return };
-        for connection in self.connections.values() {
-            if let Err(error) = connection.change_key(password) {
-                let error = &error as &dyn std::error::Error;
-                tracing::warn!(peer = %config.name, error, "the kernel rejected a TCP MD5 key");
-            }
-        }
-        // An attempt with the old key would only fail later.
-        let connecting: Vec<ConnectionId> = self.connecting.keys().copied().collect();
-        for connection in connecting {
-            self.connecting.remove(&connection);
-            self.input(Input::ConnectFailed { connection, error: "the password was changed".to_owned() });
-        }
     }
 
     fn set_router(&mut self, router: Option<SocketAddrV6>) {

@@ -3,6 +3,7 @@
 //!
 //! It waits for its desired state, commands, timers, its sockets and the RIB, all of them cancel-safe.
 
+mod acknowledgements;
 mod configure;
 mod outputs;
 mod read;
@@ -32,15 +33,12 @@ use super::shared::SharedState;
 use super::source::Sources;
 use super::status::{MalformedAttributes, PeerStatus, Problem};
 use crate::rib::{self, LocalAddresses, PeerId};
-use crate::session::{ConnectionId, Input, Peer as StateMachine, Session, Stop};
+use crate::session::{ConnectionId, DownReason, Input, LastError, Peer as StateMachine, Session, State, Stop};
 use crate::wire::{Family, Parameters};
 
 /// Capacity of a peer task's queue of commands and accepted connections. On overflow connections are closed and commands dropped, with a
 /// log line: the peer connects again, and an operator can repeat the command.
 pub(super) const COMMANDS: usize = 16;
-
-/// Interval in which the kernel is asked whether the peer acknowledges TCP keepalives.
-const TCP_CHECK: Duration = Duration::from_secs(2);
 
 /// Desired state of a peer, and what it depends on.
 #[derive(Debug, Clone)]
@@ -66,6 +64,8 @@ pub(super) enum Command {
     Accept(TcpStream, SocketAddr),
     /// Reset the session, with this Shutdown Communication (RFC 9003).
     Reset(String),
+    /// Exchange all routes again.
+    SoftReset,
     /// Ask the peer for its routes again.
     Refresh(Family),
     /// Send a copy of each message here.
@@ -104,8 +104,10 @@ pub(super) struct Task {
     bfd: BfdState,
     stopping: bool,
     sources: Sources,
-    /// Time of the next [`TCP_CHECK`]; `None`: there is no session with keepalives.
+    /// Time at which the kernel is next asked for acknowledgements; `None`: there is no session with keepalives.
     tcp_check: Option<Instant>,
+    /// Time from which the peer is known to acknowledge nothing of the established session.
+    unacknowledged_since: Option<Instant>,
     connecting: BTreeMap<ConnectionId, (SocketAddr, Connecting)>,
     connections: BTreeMap<ConnectionId, Connection>,
     /// The established session, and its local next hop addresses.
@@ -163,6 +165,7 @@ impl Task {
             stopping: false,
             sources: Sources::default(),
             tcp_check: None,
+            unacknowledged_since: None,
             connecting: BTreeMap::new(),
             connections: BTreeMap::new(),
             session: None,
@@ -221,19 +224,6 @@ impl Task {
         self.machine.handle(now(), input);
     }
 
-    /// Reports a session whose segments the peer does not acknowledge.
-    fn check_tcp(&mut self) {
-        if self.tcp_check.take_if(|due| *due <= now()).is_none() {
-            return;
-        }
-        let Some((id, _)) = self.machine.established() else { return };
-
-        self.tcp_check = now().checked_add(TCP_CHECK);
-        if self.connections.get(&id).is_some_and(Connection::is_unacknowledged) {
-            self.input(Input::Unacknowledged);
-        }
-    }
-
     async fn wait(&mut self, timer: Pin<&mut Sleep>, armed: bool) -> Wake {
         let Self { connections, connecting, spec, commands, pending, .. } = self;
         let connected = poll_fn(|context| {
@@ -267,8 +257,17 @@ impl Task {
         match command {
             Command::Accept(stream, remote) => self.accept(stream, remote),
             Command::Reset(text) => self.input(Input::Stop(Stop::Reset { text })),
+            Command::SoftReset => self.soft_reset(),
             Command::Refresh(family) => self.input(Input::Refresh { family }),
             Command::Record(to) => self.recorders.add(to),
+        }
+    }
+
+    fn soft_reset(&mut self) {
+        let Some(families) = self.session.as_ref().map(|(session, _)| session.parameters.families) else { return };
+        for family in Family::ALL.into_iter().filter(|family| *families.get(*family)) {
+            self.input(Input::Refresh { family });
+            self.shared.with_rib(|rib| rib.refresh(self.id, family));
         }
     }
 
@@ -277,10 +276,20 @@ impl Task {
             let spec = self.spec.borrow();
             spec.invalid.clone().or_else(|| self.problem.clone()).or_else(|| spec.conflict.clone())
         };
+        let mut session = self.machine.summary();
+        let problem = problem.or_else(|| self.has_former_key().then_some(Problem::FormerPassword));
+        // The state machine keeps such a session, since the peer may still have its routes. It carries nothing, however.
+        if let Some(since) = self.unacknowledged_since {
+            let reason = DownReason::Closed(Some(self.silence()));
+            session.state = State::Connect;
+            session.since = Some(since);
+            session.last_error = Some(LastError { at: since, reason });
+            session.session = None;
+        }
         let status = PeerStatus {
             remote: self.config.transport.remote.clone(),
             sources: self.sources.clone(),
-            session: self.machine.summary(),
+            session,
             routes: rib::Summary::default(),
             malformed: self.malformed,
             problem,

@@ -14,11 +14,16 @@ use super::super::transport::Transport;
 use super::super::{now, socket};
 use super::{Connecting, Task};
 use crate::rib::Retention;
-use crate::session::{CloseMode, ConnectionId, Event, Input, Message, Output, Refresh, Session, State, send_hold};
+use crate::session::{
+    CloseMode, ConnectionId, Event, Input, Message, Output, Refresh, Session, State, UNANSWERED, send_hold,
+};
 use crate::wire::{Family, PerFamily};
 
 /// Longest TCP handshake while another source address waits. With TCP MD5, a router does not answer the wrong one.
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Longest TCP handshake with a password. A new attempt repeats its SYN sooner than an old one, so the session returns soon after the peer
+/// has got the password too. ARP and NDP give up before that time, so a peer on the link that is down causes another error.
+const PASSWORD_TIMEOUT: Duration = Duration::from_secs(4);
 /// TCP_USER_TIMEOUT of a session without a hold time, which unanswered TCP keepalives would end otherwise.
 const LONGEST_USER_TIMEOUT: Duration = Duration::from_millis(i32::MAX as u64);
 
@@ -51,8 +56,11 @@ impl Task {
             Ok(remote) => {
                 self.problem = None;
                 let transport = self.next_transport(remote);
-                let timeout =
-                    if self.sources.candidates.len() > 1 { Some(SOURCE_TIMEOUT) } else { self.user_timeout() };
+                let timeout = match transport.password {
+                    _ if self.sources.candidates.len() > 1 => Some(SOURCE_TIMEOUT),
+                    Some(_) => Some(PASSWORD_TIMEOUT),
+                    None => self.user_timeout(),
+                };
                 let attempt: Connecting = Box::pin(async move { socket::connect(&transport, remote, timeout).await });
                 self.connecting.insert(connection, (remote, attempt));
             }
@@ -98,8 +106,11 @@ impl Task {
         let transport = &self.config.transport;
         match (error.raw_os_error(), &transport.password, transport.source, &transport.device) {
             (Some(libc::ETIMEDOUT), Some(_), ..) => {
-                format!("{error} (a peer with another TCP MD5 password does not answer)")
+                format!(
+                    "{error} (probably the password: a peer with another TCP MD5 password, or none, does not answer)"
+                )
             }
+            (Some(libc::ETIMEDOUT), None, ..) => format!("{error} ({UNANSWERED})"),
             (Some(libc::EADDRNOTAVAIL), _, Some(source), _) => {
                 format!("{error} (the source address {source} is on no interface)")
             }
@@ -174,6 +185,7 @@ impl Task {
 
     pub(super) fn down(&mut self, retention: PerFamily<Retention>) {
         self.session = None;
+        self.unacknowledged_since = None;
         self.has_routes = false;
         self.shared.with_rib(|rib| rib.down(now(), self.id, retention));
     }

@@ -29,6 +29,7 @@ fn winner(rows: &[&Row]) -> usize {
     let candidates = rows.iter().enumerate().map(|(number, row)| CandidatePath {
         resolvable: true,
         failed: false,
+        drained: false,
         peer: PeerId(u32::try_from(number).unwrap()),
         path_id: row.path_id,
         attributes: &row.attributes,

@@ -238,6 +238,7 @@ impl Harness {
                 candidates.extend(paths.map(|one| CandidatePath {
                     resolvable: true,
                     failed: one.failure.is_some(),
+                    drained: false,
                     peer: *peer,
                     path_id: one.path_id,
                     attributes: &one.attributes,

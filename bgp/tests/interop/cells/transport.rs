@@ -1,6 +1,6 @@
 //! Protection of the TCP connection: MD5 signatures and GTSM.
 
-use ferrolb_bgp::driver::{Password, PeerConfig, Ttl};
+use ferrolb_bgp::driver::{Password, PeerConfig, Problem, Ttl};
 use ferrolb_bgp::rib::Route;
 use ferrolb_bgp::session::{Mode, State};
 
@@ -60,9 +60,9 @@ pub(super) fn md5_rotated(kind: Kind) -> Result<(), String> {
     speaker.up()?;
     eventually("the route appears", || !router.route(OUR_ROUTE).is_empty())?;
     speaker.configure(keyed(peer(), "new"));
-    // The router begins a new session with its new key; messages with the old one are dropped.
+    speaker.wait("the session goes on with the former key", |peer| peer.problem == Some(Problem::FormerPassword))?;
+    // The router ends the session with the former key, and expects the new one.
     router.change_password(&cable, "new");
-    speaker.reset();
     speaker.wait("it is up again", |peer| peer.session.state == State::Established && peer.session.established > 1)?;
     eventually("the route is back", || !router.route(OUR_ROUTE).is_empty())
 }

@@ -22,6 +22,12 @@ spec:
     - jsonPath: .spec.role
       name: Role
       type: string
+    - jsonPath: .spec.drain
+      name: Drain
+      type: boolean
+    - jsonPath: .spec.disabled
+      name: Disabled
+      type: boolean
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -39,6 +45,11 @@ spec:
               addPath:
                 default: false
                 description: Whether to send a path identifier with each route (ADD-PATH, RFC 7911), for route reflectors that ask for it.
+                type: boolean
+              advertiseNodeAddress:
+                description: |-
+                  Whether the router receives a host route to the Node's InternalIP, for an address on `lo`. Learned routes and masqueraded
+                  connections then have that source, and the session has graceful restart.
                 type: boolean
               advertisePodNetworks:
                 description: |-
@@ -68,6 +79,14 @@ spec:
                 - Passive
                 - Both
                 type: string
+              disabled:
+                description: Whether the nodes have no session with the router (`neighbor shutdown` on other routers).
+                type: boolean
+              drain:
+                description: |-
+                  Whether traffic is to avoid the router: it receives all routes with GRACEFUL_SHUTDOWN (RFC 8326), and its own routes are
+                  the last choice. The session stays up.
+                type: boolean
               gracefulRestartTime:
                 description: |-
                   Restart time (RFC 4724): how long the router keeps the routes while a speaker restarts, `1s` to `4095s`; absent: `120s`.
@@ -84,12 +103,40 @@ spec:
                   1) and is tried again after 5 minutes.
                 minimum: 1
                 type: integer
+              nodeAddressAttributes:
+                description: Communities and prepends of that route. For `advertiseNodeAddress`.
+                properties:
+                  asPathPrepend:
+                    description: 'Number of times that the nodes'' AS number is prepended to the AS_PATH, in addition to what eBGP adds, 1 to 10; absent: none.'
+                    maximum: 10
+                    minimum: 1
+                    type: integer
+                  communities:
+                    description: Standard communities such as `64512:100`, and large ones such as `large:64512:1:100`.
+                    items:
+                      type: string
+                    type: array
+                type: object
               peers:
                 description: Names of the `BGPPeer`s that these options apply to. A name may appear in only one options object.
                 items:
                   type: string
                 minItems: 1
                 type: array
+              podNetworkAttributes:
+                description: Communities and prepends of the networks of pods, with `routeDistribution`.
+                properties:
+                  asPathPrepend:
+                    description: 'Number of times that the nodes'' AS number is prepended to the AS_PATH, in addition to what eBGP adds, 1 to 10; absent: none.'
+                    maximum: 10
+                    minimum: 1
+                    type: integer
+                  communities:
+                    description: Standard communities such as `64512:100`, and large ones such as `large:64512:1:100`.
+                    items:
+                      type: string
+                    type: array
+                type: object
               role:
                 description: BGP role of the nodes towards an eBGP peer (RFC 9234), usually `Customer`. The router has to have the matching role, or none.
                 enum:

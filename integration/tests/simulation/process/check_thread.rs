@@ -74,7 +74,7 @@ impl CheckThread {
         let plane = &machine.data_plane;
         let node = RoundInputs {
             cluster,
-            links: machine.kernel.links(),
+            links: &machine.links_for_checks(Node::named(&view.me.name).unwrap()),
             view,
             look_up: &|address| plane.route(address),
             received_packets: &|_| Some(plane.received.get()),

@@ -255,8 +255,13 @@ impl Client {
     fn follow_metallb(&mut self, simulation: &Simulation, metallb: &MetalLb, sends: bool) {
         let first = match self.protocol {
             Protocol::Layer2 => Some(metallb.neighbour(self.packet.destination, self.node())),
-            Protocol::Bgp => self.order.iter().copied().find(|node| metallb.has_speaker(*node)),
+            Protocol::Bgp => self
+                .order
+                .iter()
+                .copied()
+                .find(|node| metallb.has_speaker(*node) && !simulation.without_session.contains(node)),
         };
+        self.ends_with_metallb |= sends && first.is_none() && simulation.without_session.contains(&self.node());
         if first.is_some_and(|first| first != self.node() && reaches_clients(simulation, first)) {
             self.has_moved_with_metallb = true;
             self.ends_with_metallb |= sends;

@@ -55,7 +55,9 @@ const HINTS: [Condition; 8] = [
 /// or all nodes make a fresh start (375). A returning owner's claim overtakes it (675).
 /// A silence ends when the node has lost one member (893).
 /// An unrouted block has a borrowed address (130). A node's own block has one (1630). The only node that reaches the pod is cordoned (1894).
-const TELLING_SEEDS: [u64; 17] = [41, 43, 47, 51, 114, 130, 142, 159, 372, 375, 675, 792, 893, 1050, 1630, 1894, 2178];
+/// A tenant lists the pods of other nodes on one that has lost its session (852).
+const TELLING_SEEDS: [u64; 18] =
+    [41, 43, 47, 51, 114, 130, 142, 159, 372, 375, 675, 792, 852, 893, 1050, 1630, 1894, 2178];
 const ROUNDING: f64 = 1e-9;
 
 /// A scenario, and what has come of it.
@@ -81,7 +83,8 @@ impl Twins {
             let address = service.addresses[0];
             let candidates = metallb.candidates(simulation, service);
             if !LAYER2_POOL.contains(&address) {
-                let routes = Paths { on: simulation.next_hops(address), off: candidates.clone() };
+                let routes =
+                    Paths { on: simulation.next_hops(address), off: &candidates - &simulation.without_session };
                 self.judge_routes(service, &routes).map_err(|what| format!("{key} with BGP, {routes:?}: {what}"))?;
             }
 
@@ -153,7 +156,7 @@ impl Twins {
 
     /// Whether nodes that yield for one condition may do better than those with a second one, and no check can tell. That is so if all nodes
     /// have a defect and one of them still serves its own pods, if a stuck kube-proxy gets a Service that no dry run tries,
-    /// and if a closed firewall is beside Calico, whose policies keep it from being judged.
+    /// if a closed firewall is beside Calico, whose policies keep it from being judged, and if a node yields whose pods a router filters.
     fn is_gamble(&self, service: &LoadBalancer, paths: &Paths) -> bool {
         let scenario = &self.scenario;
         let are_all_sick = scenario.kubernetes.nodes().iter().all(|node| scenario.has_defect(*node));
@@ -162,7 +165,12 @@ impl Twins {
             service.has_source_ranges && paths.on.iter().any(|node| scenario.has(*node, Condition::StuckProxy));
         let is_unjudged = scenario.kubernetes.has_blocks
             && paths.on.iter().any(|node| scenario.has(*node, Condition::ClosedFirewall));
-        scenario.has_two_conditions() && (are_all_sick && leaves_pods || is_untried || is_unjudged)
+        let leaves_filtered_pods = paths
+            .off
+            .difference(&paths.on)
+            .any(|node| scenario.has(*node, Condition::RejectedPods) || scenario.has(*node, Condition::BlackholedPods));
+        scenario.has_two_conditions()
+            && (are_all_sick && leaves_pods || is_untried || is_unjudged || leaves_filtered_pods)
     }
 
     /// Whether cordons leave only nodes with a hint, which the ranking ignores since most nodes have one. A drain must end then too.
@@ -190,7 +198,10 @@ impl Twins {
         }
 
         // Only a proof is worth the sessions.
-        let is_avoided = matches!(condition, Condition::Crashed | Condition::MissingBlock | Condition::UnroutedPods);
+        let is_avoided = matches!(
+            condition,
+            Condition::Crashed | Condition::MissingBlock | Condition::UnroutedPods | Condition::LostSession
+        );
         // With a tunnel, a node to which there is no route gets no answers either.
         let needs_move = !is_avoided || condition == Condition::UnroutedPods && self.scenario.kubernetes.has_blocks;
         if self.move_ends_sessions(service) && !self.has_proof(node) && needs_move {

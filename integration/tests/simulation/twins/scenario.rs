@@ -10,6 +10,7 @@ use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand::{RngExt as _, SeedableRng as _};
 
+use crate::data_plane::AtRouters;
 use crate::fault::ms;
 use crate::kubernetes::{Connections, Defect};
 use crate::machine::GATEWAY;
@@ -61,7 +62,16 @@ pub(super) enum Condition {
     FilteredIcmp,
     /// It lacks the route to the second block of the next node.
     MissingBlock,
+    /// The routers between racks have no route to its pods, and say so.
+    RejectedPods,
+    /// They drop those packets without an error.
+    BlackholedPods,
+    /// The same, because the node has lost its session with the router.
+    LostSession,
 }
+
+/// Most clusters with racks have one of these conditions.
+const OF_RACKS: [Condition; 3] = [Condition::RejectedPods, Condition::BlackholedPods, Condition::LostSession];
 
 /// Half of the clusters with Calico's addressing have one of these conditions.
 const OF_BLOCKS: [Condition; 4] =
@@ -138,10 +148,14 @@ impl Scenario {
         add_sessions(&mut kubernetes, seed, 1);
         // A generator of its own leaves the other seeds as they are.
         let own_rng = &mut StdRng::seed_from_u64(seed.rotate_left(32));
-        let mut of_blocks = None;
+        let mut of_network = None;
         if matches!(seed % 7, 2 | 3) {
             add_blocks(&mut kubernetes, own_rng);
-            of_blocks = OF_BLOCKS.choose(own_rng).copied().filter(|_| own_rng.random());
+            of_network = OF_BLOCKS.choose(own_rng).copied().filter(|_| own_rng.random());
+        }
+        if seed % 7 == 6 {
+            kubernetes.has_racks = true;
+            of_network = OF_RACKS.choose(own_rng).copied().filter(|_| own_rng.random_ratio(2, 3));
         }
         if matches!(seed % 7, 3 | 5) {
             add_zones(&mut kubernetes, own_rng);
@@ -156,8 +170,11 @@ impl Scenario {
             let is_oddity = rng.random();
             let others = if is_oddity { &ODDITIES } else { &DEFECTS };
             let condition = *if of_pods == Some(number) { &OF_PODS[..] } else { others }.choose(rng).unwrap();
-            let is_from_boot = is_oddity && rng.random_ratio(1, 3) && of_blocks.is_none();
-            let condition = of_blocks.take().unwrap_or(condition);
+            let is_from_boot = is_oddity && rng.random_ratio(1, 3) && of_network.is_none();
+            // Racks have no overlay.
+            let is_of_overlay = matches!(condition, Condition::ClosedOverlay | Condition::SmallMtu);
+            let instead = (is_of_overlay && scenario.kubernetes.has_racks).then_some(Condition::RejectedPods);
+            let condition = of_network.take().or(instead).unwrap_or(condition);
             let count = *[1, nodes.len() / 2 + 1, nodes.len()].choose(rng).unwrap();
 
             nodes.shuffle(rng);
@@ -198,7 +215,11 @@ impl Scenario {
     /// Whether a node has a defect. A broken overlay on all other nodes cuts this one off too.
     pub(super) fn has_defect(&self, node: Node) -> bool {
         let lacks_overlay = |node| self.has(node, Condition::ClosedOverlay) || self.has(node, Condition::SmallMtu);
-        DEFECTS.iter().chain(&[Condition::Lossy, Condition::MissingBlock]).any(|defect| self.has(node, *defect))
+        DEFECTS
+            .iter()
+            .chain(&OF_RACKS)
+            .chain(&[Condition::Lossy, Condition::MissingBlock])
+            .any(|defect| self.has(node, *defect))
             || lacks_overlay(node)
             || self.kubernetes.nodes().iter().all(|other| *other == node || lacks_overlay(*other))
     }
@@ -223,7 +244,12 @@ impl Scenario {
 }
 
 fn all_conditions() -> impl Iterator<Item = &'static Condition> {
-    ODDITIES.iter().chain(&DEFECTS).chain(&OF_PODS).chain(&[Condition::FilteredIcmp, Condition::MissingBlock])
+    ODDITIES
+        .iter()
+        .chain(&DEFECTS)
+        .chain(&OF_PODS)
+        .chain(&OF_RACKS)
+        .chain(&[Condition::FilteredIcmp, Condition::MissingBlock])
 }
 
 impl Condition {
@@ -271,6 +297,12 @@ impl Condition {
             Self::NoIcmpErrors => plane.drops_errors = true,
             Self::PodsDropPings => plane.pods_drop_pings = true,
             Self::FilteredIcmp => plane.drops_icmp = true,
+            Self::RejectedPods => plane.at_routers = AtRouters::Unreachable,
+            Self::BlackholedPods => plane.at_routers = AtRouters::Blackholed,
+            Self::LostSession => {
+                plane.at_routers = AtRouters::Blackholed;
+                simulation.end_session(node);
+            }
             Self::MissingBlock => {
                 let nodes = simulation.kubernetes.nodes();
                 plane.unrouted_block = nodes.iter().cycle().skip_while(|other| **other != node).nth(1).copied();

@@ -7,7 +7,7 @@ use ferrolb_api::v1alpha1::{BGPRole, ConnectionMode};
 use ferrolb_bgp::driver::{Password as Key, PeerConfig, Remote, Transport, Ttl};
 use ferrolb_bgp::rib::{PeerName, Policy, PrefixLimit};
 use ferrolb_bgp::session::{Config, DownReason, FamilyConfig, GracefulRestart, LongLived, Mode, RemoteAs, Retry};
-use ferrolb_bgp::wire::notification::{code, open};
+use ferrolb_bgp::wire::notification::{cease, code, open};
 use ferrolb_bgp::wire::{AddPathMode, PerFamily, Role};
 use ferrolb_config::{Password, Peer, PeerEndpoint, RemoteAsn};
 use ferrolb_fib::links::Links;
@@ -78,9 +78,14 @@ pub(super) fn needs_multi_hop(peer: &PeerConfig, links: &Links) -> bool {
     peer.transport.ttl == Ttl::Adjacent && !is_on_link(links, remote) && !is_link_local(remote)
 }
 
-/// The setting to correct after one side has refused the other's OPEN.
-pub(super) fn remedy_for_refused_open(session: &Config, reason: &DownReason) -> Option<String> {
+/// The setting to correct after one side has refused the other's OPEN, or the number of its routes.
+pub(super) fn remedy(session: &Config, reason: &DownReason) -> Option<String> {
+    if matches!(reason, DownReason::PrefixLimit(_)) {
+        return Some("raise maximumPrefixes of the peer's BGPPeerOptions, or let the peer advertise less".to_owned());
+    }
     let (DownReason::Sent(notification) | DownReason::Received(notification)) = reason else { return None };
+    let inner = notification.inner();
+    let notification = inner.as_ref().unwrap_or(notification);
 
     match (reason, notification.code, notification.subcode) {
         (DownReason::Received(_), code::OPEN, open::HOLD_TIME) => {
@@ -94,10 +99,18 @@ pub(super) fn remedy_for_refused_open(session: &Config, reason: &DownReason) -> 
             };
             Some(format!("the peer does not expect AS {}: correct {field}", session.own_asn()))
         }
-        (DownReason::Sent(_), code::OPEN, open::PEER_AS) => Some(match session.remote_as {
-            RemoteAs::Exactly(asn) => format!("the peer is not in AS {asn}: correct peerASN (Calico: asNumber)"),
-            RemoteAs::Internal | RemoteAs::External => "correct dynamicASN".to_owned(),
-        }),
+        (DownReason::Sent(_), code::OPEN, open::PEER_AS) => {
+            let received = u32::from_be_bytes(*notification.data.first_chunk()?);
+            Some(match session.remote_as {
+                RemoteAs::Exactly(asn) => {
+                    format!("the peer is in AS {received}, not in AS {asn}: correct peerASN (Calico: asNumber)")
+                }
+                RemoteAs::Internal | RemoteAs::External => format!("the peer is in AS {received}: correct dynamicASN"),
+            })
+        }
+        (DownReason::Received(_), code::CEASE, cease::MAX_PREFIXES) => {
+            Some("raise the router's prefix limit for this node".to_owned())
+        }
         _ => None,
     }
 }
@@ -191,10 +204,10 @@ fn session(peer: &Peer, node: &LocalNode) -> Config {
 /// The graceful restart parameters of a session, for the address families of a peer that has it enabled.
 fn graceful_restart(peer: &Peer, families: PerFamily<FamilyConfig>, node: &LocalNode) -> GracefulRestart {
     let default = GracefulRestart::default();
-    let configured = peer.options.graceful_restart_time.filter(|_| peer.graceful_restart);
+    let configured = peer.options.graceful_restart_time.filter(|_| peer.has_graceful_restart());
     let restart_time = configured.unwrap_or(default.restart_time);
     let stale_time = peer.options.long_lived_stale_time;
-    let kept = PerFamily::from_fn(|family| peer.graceful_restart && families.get(family).enabled);
+    let kept = PerFamily::from_fn(|family| peer.has_graceful_restart() && families.get(family).enabled);
     let long_lived = stale_time.map(|stale_time| LongLived { stale_time, max_stale_time: Duration::ZERO });
     GracefulRestart {
         families: kept,

@@ -9,6 +9,8 @@
 mod bfd;
 mod config;
 mod error;
+mod resets;
+mod shutdown;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -19,7 +21,6 @@ use ferrolb_bfd::driver::{ObservedState as BfdStatus, Parameters, Peer as BfdPee
 use ferrolb_bgp::driver::{self as bgp, Bfd, Interface, PeerConfig, PeerStatus, Removal, Status};
 use ferrolb_bgp::rib::{Interfaces, PeerName, RouteSet};
 use ferrolb_bgp::session::{BfdFailure, DownReason, State, Stop};
-use ferrolb_config::{Bfd as BfdOption, Peer, PeerEndpoint};
 use ferrolb_fib::links::{Link, Links};
 use ferrolb_fib::plan::Owner;
 use ferrolb_gossip::{BgpFamilies, NodeName, View};
@@ -28,15 +29,11 @@ use ipnet::IpNet;
 use self::config::LocalNode;
 pub use self::config::uptime;
 pub use self::error::SessionError;
+use self::resets::Resets;
 use super::observation::Observation;
 use super::time::Time;
 use super::{Input, Output};
 use crate::plan::{Identity, NodePlan, PeerType, Session, Snapshot};
-
-/// Longest time that BFD waits for BGP to come up: a router in BFD strict mode waits for BFD first.
-const BFD_START_DELAY: Duration = Duration::from_secs(5);
-/// Time for which routes are advertised with GRACEFUL_SHUTDOWN before the sessions end.
-const SHUTDOWN_NOTICE: Duration = Duration::from_millis(500);
 
 /// A change of BGP or BFD.
 #[derive(Debug, Clone)]
@@ -89,7 +86,12 @@ pub struct Sessions {
     links: Arc<Links>,
     /// Sessions of the plan by name of the peer.
     planned: BTreeMap<Arc<str>, Session>,
+    /// The names of the peers that the plan disables.
+    disabled: BTreeSet<String>,
     peers: Vec<PeerConfig>,
+    resets: Resets,
+    /// The routers with a session, as the node last got them.
+    established: BTreeMap<String, BgpFamilies>,
     status: Arc<Status>,
     /// `None`: there are no BFD sessions yet.
     bfd_status: Option<Arc<BfdStatus>>,
@@ -97,6 +99,8 @@ pub struct Sessions {
     bfd_parameters: BTreeMap<BfdPeer, Parameters>,
     /// Peers whose BFD session waits for BGP, with the time at which it starts regardless.
     bfd_due: BTreeMap<PeerName, Time>,
+    /// The BFD sessions of removed peers, with the time at which they end.
+    bfd_ending: BTreeMap<BfdPeer, Time>,
     /// Peers that are unreachable nodes.
     unreachable: BTreeSet<PeerName>,
     /// How the sessions with removed peers end.
@@ -118,6 +122,10 @@ impl Sessions {
             links: Arc::default(),
             planned: BTreeMap::new(),
             peers: Vec::new(),
+            disabled: BTreeSet::new(),
+            resets: Resets::default(),
+            established: BTreeMap::new(),
+            bfd_ending: BTreeMap::new(),
             status: Arc::default(),
             bfd_status: None,
             bfd: BTreeMap::new(),
@@ -142,7 +150,13 @@ impl Sessions {
 
     /// Time at which to call [`expire`](Self::expire).
     pub(super) fn next_deadline(&self) -> Option<Time> {
-        self.bfd_due.values().copied().chain(self.ends_at()).min()
+        self.bfd_due
+            .values()
+            .chain(self.bfd_ending.values())
+            .copied()
+            .chain(self.ends_at())
+            .chain(self.resets.next_deadline())
+            .min()
     }
 
     /// Acts on deadlines that have passed.
@@ -150,6 +164,7 @@ impl Sessions {
         if let Some((_, stop)) = self.ends.take_if(|(at, _)| *at <= now) {
             return self.outputs.push(Output::Bgp(BgpCommand::End(stop)));
         }
+        self.follow_resets(now);
         self.set_bfd(now);
     }
 
@@ -159,12 +174,20 @@ impl Sessions {
         let internal_ips = node.map_or_default(|node| node.internal_ips.clone());
         let same = self.node.internal_ips == internal_ips
             && self.identity == plan.bgp.identity
+            && self.disabled == plan.bgp.disabled
             && self.next_hop_interfaces == plan.bgp.next_hop_interfaces;
         let changed = !same || !self.is_planned(&plan.bgp.sessions);
-        self.removal = if plan.kernel.owner == Owner::Bird { Removal::TakenOver } else { Removal::Deleted };
+        self.removal = if plan.kernel.owner == Owner::Bird {
+            Removal::TakenOver
+        } else if plan.bgp.disabled.iter().any(|name| self.planned.contains_key(name.as_str())) {
+            Removal::Disabled
+        } else {
+            Removal::Deleted
+        };
         if changed {
             self.node.internal_ips = internal_ips;
             self.identity.clone_from(&plan.bgp.identity);
+            self.disabled.clone_from(&plan.bgp.disabled);
             self.next_hop_interfaces.clone_from(&plan.bgp.next_hop_interfaces);
             self.planned.clone_from(&plan.bgp.sessions);
             self.configure(now);
@@ -226,17 +249,19 @@ impl Sessions {
             was_established.map(|(name, _)| name.clone()).collect::<BTreeSet<_>>()
         };
         let first = was_established(&self.status) != was_established(&status);
-        let before = self.established();
+        let awaited_password = self.about_to_be_reset();
         self.status = status;
-        if first {
-            // From now on the forwarding state outlives a broken connection.
+        if first || self.about_to_be_reset() != awaited_password {
+            // After the first session, the forwarding state outlives a broken connection.
             self.configure(now);
         } else {
+            self.follow_resets(now);
             // An unnumbered peer may have a new neighbour.
             self.set_bfd(now);
         }
         let established = self.established();
-        if established != before {
+        if established != self.established {
+            self.established.clone_from(&established);
             self.outputs.push(Output::Handle(Input::Established(established)));
         }
     }
@@ -249,11 +274,32 @@ impl Sessions {
         }
         let router_id = self.identity.router_id.in_use(self.node.router_id, &self.links, &self.node.internal_ips);
         self.node.router_id = Some(router_id);
+        self.peers = self.next_peers(now);
+        self.push_config();
+        self.set_bfd(now);
+    }
+
+    /// Lets the next reset begin, if it is due.
+    fn follow_resets(&mut self, now: Time) {
+        if !self.resets.is_active() {
+            return;
+        }
+        let peers = self.next_peers(now);
+        if peers != self.peers {
+            self.peers = peers;
+            self.push_config();
+        }
+    }
+
+    /// The peers of the plan, apart from the changes whose reset has to wait.
+    fn next_peers(&mut self, now: Time) -> Vec<PeerConfig> {
+        let about_to_be_reset = self.about_to_be_reset();
         let peer = |session: &Session| {
             let mut peer = config::peer(&session.peer, &self.node, &self.links);
             peer.policy = config::policy(&session.peer, &session.policy);
-            // BFD notices the reboot of a router, and gossip that of a node.
-            peer.tcp_keepalive = session.node.is_none() && session.peer.bfd == BfdOption::Off;
+            peer.policy.graceful_shutdown |= about_to_be_reset.contains(&peer.name);
+            // Gossip notices the reboot of a node. BFD notices that of a router, but not that the router has another password.
+            peer.tcp_keepalive = session.node.is_none();
             // RFC 4724 section 4.2: after the first session the forwarding state is preserved, whatever the uptime of the node.
             let was_established = self.status.peers.get(&peer.name).is_some_and(|peer| peer.session.established > 0);
             // Another node has no second path to these pods: with the bit clear, it would only lose its route until the first UPDATE.
@@ -263,9 +309,22 @@ impl Sessions {
             }
             peer
         };
-        self.peers = self.planned.values().map(peer).collect();
-        self.push_config();
-        self.set_bfd(now);
+        let mut peers: Vec<PeerConfig> = self.planned.values().map(peer).collect();
+        let routers = peers.iter_mut().filter(|peer| self.is_router(&peer.name)).collect();
+        self.resets.delay(now, routers, &self.disabled, &self.peers, &self.status);
+        peers
+    }
+
+    /// The routers that still have a former password, if another router can carry their traffic. They may reset the session when they
+    /// get the new one, so they are drained until then.
+    fn about_to_be_reset(&self) -> BTreeSet<PeerName> {
+        let up = self.status.peers.iter().filter(|(name, peer)| peer.session.session.is_some() && self.is_router(name));
+        let (former, others): (Vec<_>, Vec<_>) =
+            up.partition(|(_, peer)| peer.problem == Some(bgp::Problem::FormerPassword));
+        if others.iter().all(|(name, _)| self.is_drained(name)) {
+            return BTreeSet::new();
+        }
+        former.into_iter().map(|(name, _)| name.clone()).collect()
     }
 
     fn push_config(&mut self) {
@@ -280,79 +339,6 @@ impl Sessions {
             routes: self.planned.iter().map(routes).collect(),
             removal: self.removal,
         }))));
-    }
-
-    /// Sets the BFD sessions of peers with a BFD profile.
-    fn set_bfd(&mut self, now: Time) {
-        let (mut parameters, mut sessions, mut due) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        for session in self.planned.values().filter(|session| session.peer.bfd != BfdOption::Off) {
-            let name = PeerName::from(session.peer.name.as_str());
-            // BFD starts when BGP first comes up: FRR recreates its BFD session at that moment, and may treat the end of a session that was
-            // already up as a failure.
-            let up = self.status.peers.get(&name).is_some_and(|peer| peer.session.session.is_some());
-            let known = self.bfd.remove(&name);
-            let begins = self.bfd_due.get(&name).copied().unwrap_or(now + BFD_START_DELAY);
-            if !up && known.is_none() && begins > now {
-                due.insert(name, begins);
-                continue;
-            }
-            let Some((address, interface)) = address(&session.peer.endpoint, &self.status) else { continue };
-            let bfd = bfd::session(&session.peer, address, interface.as_deref(), &self.node, &self.links);
-            let Some((mut peer, desired)) = bfd else { continue };
-            // A new InternalIP applies only to new BGP sessions, so the BFD session of a running one keeps its source too.
-            if session.peer.source_address.is_none() && (up || peer.source.is_none()) {
-                peer.source = self.accepted_source(&session.peer).or(peer.source);
-            }
-            // A session that another peer at this address uses already may have failed before.
-            let failures = || Some(self.bfd_status.as_ref()?.sessions.get(&peer)?.status.counters.failures);
-            let session = known.filter(|known| known.peer == peer).unwrap_or_else(|| BfdSession {
-                failures: failures().unwrap_or_default(),
-                up: false,
-                peer: peer.clone(),
-            });
-            sessions.insert(name, session);
-            parameters.insert(peer, desired);
-        }
-        self.bfd_due = due;
-        self.bfd = sessions;
-        if self.bfd_parameters != parameters {
-            self.bfd_parameters.clone_from(&parameters);
-            self.outputs.push(Output::Bgp(BgpCommand::SetBfd(parameters)));
-        }
-        self.inform_bgp();
-    }
-
-    /// The address of this node with which a router last had a BGP session. It expects BFD from there, whatever the kernel prefers now.
-    fn accepted_source(&self, peer: &Peer) -> Option<IpAddr> {
-        // BGPPeers that differ only in their port share a BFD session.
-        let is_same =
-            |other: &Peer| other.endpoint == peer.endpoint && other.vrf == peer.vrf && other.source_address.is_none();
-        let mut same = self.planned.iter().filter(|(_, other)| is_same(&other.peer));
-        let source =
-            same.find_map(|(name, _)| self.status.peers.get(&PeerName::from(name.as_ref()))?.sources.of_last_session)?;
-
-        let mut own = self.links.iter().flat_map(|link| &link.addresses);
-        own.any(|address| address.addr() == source).then_some(source)
-    }
-
-    /// Informs BGP of BFD sessions that have failed or come up.
-    fn inform_bgp(&mut self) {
-        let Some(status) = &self.bfd_status else { return };
-        for (name, session) in &mut self.bfd {
-            let Some(observed) = status.sessions.get(&session.peer) else { continue };
-            let failures = observed.status.counters.failures;
-            let up = observed.status.state == ferrolb_bfd::State::Up;
-            if failures > session.failures {
-                let control_plane_independent = observed.status.remote_control_plane_independent;
-                tracing::info!(peer = %name, address = %session.peer.address, "BFD session failed");
-                let failure = Bfd::Down(BfdFailure::Session { control_plane_independent });
-                self.outputs.push(Output::Bgp(BgpCommand::Bfd(name.clone(), failure)));
-            }
-            if up && (!session.up || failures > session.failures) {
-                self.outputs.push(Output::Bgp(BgpCommand::Bfd(name.clone(), Bfd::Up)));
-            }
-            (session.up, session.failures) = (up, failures);
-        }
     }
 
     /// Connects at once to the nodes that have joined gossip, have rejoined it, or have a new speaker.
@@ -400,37 +386,6 @@ impl Sessions {
         sessions.all(|(name, _)| complete(name))
     }
 
-    /// Starts to close all sessions. Graceful restart helpers lose the connection without a NOTIFICATION. Other peers, and all peers of a
-    /// drained node, receive the routes with GRACEFUL_SHUTDOWN (RFC 8326) and then a NOTIFICATION (Cease 6/2).
-    pub(super) fn shut_down(&mut self, now: Time, drained: bool) {
-        if self.peers.is_empty() {
-            return;
-        }
-        let mut notice = false;
-        for peer in &mut self.peers {
-            let loses_routes = |peer: &PeerStatus| peer.session.session.is_some() && (drained || !keeps_routes(peer));
-            peer.policy.graceful_shutdown = self.status.peers.get(&peer.name).is_some_and(loses_routes);
-            notice |= peer.policy.graceful_shutdown;
-        }
-        let node = &self.node.name;
-        let stop = if drained {
-            Stop::Drained { text: format!("{node} is drained") }
-        } else {
-            Stop::Shutdown { text: format!("ferrolb-speaker of {node} ends") }
-        };
-        if notice {
-            self.push_config();
-            self.ends = Some((now + SHUTDOWN_NOTICE, stop));
-        } else {
-            self.outputs.push(Output::Bgp(BgpCommand::End(stop)));
-        }
-    }
-
-    /// Time at which the sessions close; `None`: no shutdown is pending.
-    pub(super) fn ends_at(&self) -> Option<Time> {
-        self.ends.as_ref().map(|(at, _)| *at)
-    }
-
     /// The routers with an Established session, and the address families in which they receive routes.
     pub fn established(&self) -> BTreeMap<String, BgpFamilies> {
         let families = |(name, peer): (&PeerName, &PeerStatus)| {
@@ -452,6 +407,37 @@ impl Sessions {
     /// The type of a peer: mesh, node-specific or global.
     pub fn type_of(&self, peer: &PeerName) -> Option<PeerType> {
         self.planned.get(peer.as_str()).map(|session| session.peer_type)
+    }
+
+    /// Whether the BGPPeerOptions of a peer disable it.
+    pub fn is_disabled(&self, peer: &str) -> bool {
+        self.disabled.contains(peer)
+    }
+
+    /// The reason why a drained peer still carries traffic; `None`: other routers have all that it has.
+    pub fn drain_obstacle(&self, peer: &PeerName) -> Option<String> {
+        let drained = self.planned.get(peer.as_str()).filter(|session| session.peer.options.drain)?;
+        let others = self.established.keys().filter_map(|name| self.planned.get(name.as_str()));
+        let others: Vec<&Session> = others.filter(|other| !other.peer.options.drain).collect();
+        if others.is_empty() {
+            return Some("all other routers are down or drained".to_owned());
+        }
+        if drained.policy.import.is_open() && !others.iter().any(|other| other.policy.import.is_open()) {
+            return Some("no other router has allowedPrefixes".to_owned());
+        }
+        let (prefix, _) =
+            drained.routes.iter().find(|(it, _)| others.iter().all(|other| other.routes.get(it).is_none()))?;
+        Some(format!("no other router receives {prefix}"))
+    }
+
+    /// Whether the BGPPeerOptions of a peer drain it.
+    pub fn is_drained(&self, peer: &PeerName) -> bool {
+        self.planned.get(peer.as_str()).is_some_and(|session| session.peer.options.drain)
+    }
+
+    /// The peer whose session must be back before a change resets that of `peer`.
+    pub fn awaited_by(&self, peer: &PeerName) -> Option<&PeerName> {
+        self.resets.awaited_by(peer)
     }
 
     /// Whether a peer is a router rather than a node of the cluster.
@@ -480,7 +466,7 @@ impl Sessions {
                 the TTL expires at the first hop";
             clauses.push(cause.to_owned());
         }
-        clauses.extend(config::remedy_for_refused_open(&peer.session, reason));
+        clauses.extend(config::remedy(&peer.session, reason));
 
         let mut sources = Vec::new();
         if self.is_router(&peer.name) && status.session.session.is_none() {
@@ -527,15 +513,4 @@ fn keeps_routes(peer: &PeerStatus) -> bool {
 fn interface(link: &Link) -> Interface {
     let addresses = link.addresses.iter().map(IpNet::addr).collect();
     Interface { name: link.name.clone(), index: link.index, up: link.up, carrier: link.up && link.carrier, addresses }
-}
-
-/// The address of a peer, and the interface of an unnumbered one.
-fn address(endpoint: &PeerEndpoint, status: &Status) -> Option<(IpAddr, Option<String>)> {
-    match endpoint {
-        PeerEndpoint::Address(address) => Some((*address, None)),
-        PeerEndpoint::Interface(interface) => {
-            let neighbor = status.neighbors.get(interface)?.neighbor?;
-            Some((neighbor.into(), Some(interface.clone())))
-        }
-    }
 }

@@ -91,6 +91,8 @@ impl PeerVerdict {
     pub const FILTERED: &str = "rejectedByFilter";
     /// The nodeSelectors of the BGPPeer select other nodes.
     pub const OTHER_NODES: &str = "peerNotOnThisNode";
+    /// The BGPPeerOptions of the peer disable it.
+    pub const DISABLED: &str = "peerDisabled";
     /// A Secret or a BFDProfile that the BGPPeer refers to is missing.
     pub const INCOMPLETE: &str = "peerIncomplete";
     /// No BGPAdvertisement of the Service is for this peer.
@@ -316,6 +318,9 @@ fn inactive_verdict(inactive: &InactivePeer<'_>) -> PeerVerdict {
         Inactivity::OtherDaemon(router) => ("otherDaemon", format!("no session: {}", Wait::Router(*router))),
         Inactivity::OtherNodes => {
             (PeerVerdict::OTHER_NODES, "no session: the peer's nodeSelectors select other nodes".to_owned())
+        }
+        Inactivity::Disabled => {
+            (PeerVerdict::DISABLED, "no session: the peer's BGPPeerOptions have disabled: true".to_owned())
         }
         Inactivity::Incomplete => {
             let missing = match (&peer.password, &peer.bfd) {

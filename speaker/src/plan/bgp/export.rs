@@ -16,7 +16,10 @@ use super::routes::Merger;
 use super::update_groups::{ExportPolicy, UpdateGroup, update_groups};
 use super::{AdvertisedService, BgpPlan, Rejections};
 use crate::plan::Session;
-use crate::plan::router::{AddressFamilies, Advertisements, NOT_REQUESTED, Network, OriginCause, Router, WITHHELD};
+use crate::plan::router::{
+    AddressFamilies, Advertisements, InactivePeer, Inactivity, NO_NODE_ADDRESS, NOT_REQUESTED, Network, OriginCause,
+    Router, WITHHELD,
+};
 
 /// The sessions of a router, with the routes that each receives.
 pub(in crate::plan) fn export(router: &Router<'_>) -> BgpPlan {
@@ -28,6 +31,12 @@ pub(in crate::plan) fn export(router: &Router<'_>) -> BgpPlan {
         networks: CoveringRoutes::new(router.service_ranges.clone()),
         ..BgpPlan::default()
     };
+
+    for InactivePeer { peer, cause } in &router.inactive {
+        if *cause == Inactivity::Disabled {
+            plan.disabled.insert(peer.name.clone());
+        }
+    }
 
     for group in &groups {
         let (routes, rejected) = export_to(group, router, &mut merger, &mut plan.networks);
@@ -105,14 +114,26 @@ fn export_to(
         for origin in origins {
             let result = match (&origin.cause, &mut filter) {
                 (OriginCause::PodNetwork, _) if policy.withholds_pod_networks => Err(WITHHELD.into()),
-                (OriginCause::PodNetwork, _) if policy.exports.pod_networks => Ok(merger.plain_route()),
+                (OriginCause::PodNetwork, _) if policy.exports.pod_networks => {
+                    Ok(merger.own_route(policy.pod_network_attributes))
+                }
                 (OriginCause::PodNetwork, _) if policy.exports.advertisements.is_some() => Err(NOT_REQUESTED.into()),
+                (OriginCause::NodeAddress, _) if has_router => match policy.node_address {
+                    Some(attributes) => Ok(merger.own_route(attributes)),
+                    None => Err(NO_NODE_ADDRESS.into()),
+                },
                 (OriginCause::Network(network), Some(filter)) if policy.exports.networks.contains(prefix.addr()) => {
                     let result = filter.apply(prefix, network);
                     networks.add(prefix, network.kind, if result.is_ok() { reach } else { Reach::Nobody });
                     result
                 }
-                (OriginCause::Service(_) | OriginCause::PodNetwork | OriginCause::Network(_), _) => continue,
+                (
+                    OriginCause::Service(_)
+                    | OriginCause::PodNetwork
+                    | OriginCause::NodeAddress
+                    | OriginCause::Network(_),
+                    _,
+                ) => continue,
             };
             match result {
                 Ok(accepted) => route = route.or(Some(accepted)),

@@ -36,6 +36,8 @@ pub struct BgpPlan {
     /// Sessions by name of the peer: one for each peer whose node selectors allow this node and whose references exist, with or
     /// without routes for it.
     pub sessions: BTreeMap<Arc<str>, Session>,
+    /// The names of the peers of this node that are disabled.
+    pub disabled: BTreeSet<String>,
     /// The sessions that are left to another BGP daemon on this node.
     pub waits: BTreeSet<Wait>,
     /// The Services that this node advertises.
@@ -117,6 +119,12 @@ impl BgpPlan {
     pub fn rejected(&self, peer: &str) -> &[(IpNet, Arc<str>)] {
         let group = self.rejections.iter().find(|group| group.peers.iter().any(|name| **name == *peer));
         group.map_or_default(|group| group.routes.as_slice())
+    }
+
+    /// The prefixes that are advertised for Services.
+    pub(crate) fn service_prefixes(&self) -> BTreeSet<IpNet> {
+        let addresses = self.services.values().flat_map(|service| &service.addresses);
+        addresses.copied().map(IpNet::from).chain(self.aggregates.iter().copied()).collect()
     }
 
     /// Each distinct route set, with the first of its peers.

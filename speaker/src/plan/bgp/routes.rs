@@ -8,7 +8,7 @@ use std::sync::Arc;
 use ferrolb_api::v1alpha1::LinkBandwidth;
 use ferrolb_bgp::rib::{Route, RouteBandwidth};
 use ferrolb_bgp::wire;
-use ferrolb_config::{BgpAdvertisement, Community, Conflict, ExtendedCommunity};
+use ferrolb_config::{BgpAdvertisement, Community, Conflict, ExtendedCommunity, OriginAttributes};
 use ferrolb_source::ObjectKey;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
@@ -124,10 +124,12 @@ impl<'a> Merger<'a> {
         Self { router, merged: BTreeMap::new(), attributes: BTreeMap::new() }
     }
 
-    /// The route without attributes.
-    pub(super) fn plain_route(&mut self) -> Arc<Route> {
-        let route = Arc::<Route>::default();
-        self.attributes.entry((Arc::clone(&route), None)).or_default();
+    /// The route to the pods or to the address of this node.
+    pub(super) fn own_route(&mut self, origin: &OriginAttributes) -> Arc<Route> {
+        let OriginAttributes { communities, as_path_prepend } = origin.clone();
+        let attributes = RouteAttributes { communities, as_path_prepend, ..RouteAttributes::default() };
+        let route = Arc::new(Route::from(&attributes));
+        self.attributes.entry((Arc::clone(&route), None)).or_insert_with(|| Arc::new(attributes));
         route
     }
 

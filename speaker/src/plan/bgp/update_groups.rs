@@ -1,6 +1,7 @@
 //! Update groups: neighbours that receive the same routes, which are computed once for the group.
 
 use ferrolb_bgp::policy::Filter;
+use ferrolb_config::OriginAttributes;
 
 use crate::plan::router::{AddressFamilies, Exports, Neighbor, Router};
 
@@ -18,6 +19,9 @@ pub(super) struct ExportPolicy<'r> {
     pub(super) families: AddressFamilies,
     pub(super) exports: &'r Exports,
     pub(super) withholds_pod_networks: bool,
+    pub(super) pod_network_attributes: &'r OriginAttributes,
+    /// The attributes of the node's own address; `None`: the neighbour does not ask for it.
+    pub(super) node_address: Option<&'r OriginAttributes>,
     /// The local AS number of an eBGP session with a filter, which sees it in the AS_PATH.
     pub(super) external_asn: Option<u32>,
     pub(super) filter: Option<&'r Filter>,
@@ -47,6 +51,8 @@ impl<'r> ExportPolicy<'r> {
             families: AddressFamilies::of_session(peer),
             exports: &neighbor.exports,
             withholds_pod_networks: peer.options.withholds_pod_networks(),
+            pod_network_attributes: &peer.options.pod_network_attributes,
+            node_address: peer.options.advertise_node_address.then_some(&peer.options.node_address_attributes),
             external_asn: sees_asn.then_some(peer.local_asn.unwrap_or(peer.my_asn)),
             filter,
         }

@@ -14,6 +14,8 @@ pub(in crate::plan) const WITHHELD: &str = "the peer's BGPPeerOptions have adver
 /// The same for a router that has not asked for it.
 pub(in crate::plan) const NOT_REQUESTED: &str =
     "no Node is known to lie behind a router, and the peer's BGPPeerOptions lack advertisePodNetworks: true";
+/// Reason why the node's own address is advertised only to other routers.
+pub(in crate::plan) const NO_NODE_ADDRESS: &str = "the peer's BGPPeerOptions lack advertiseNodeAddress: true";
 
 // === impl Router ===
 

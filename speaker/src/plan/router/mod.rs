@@ -17,7 +17,7 @@ use ferrolb_gossip::ImpairmentCause;
 use ferrolb_source::{Addresses, ObjectKey};
 use ipnet::IpNet;
 
-pub(super) use self::filters::{NOT_REQUESTED, WITHHELD};
+pub(super) use self::filters::{NO_NODE_ADDRESS, NOT_REQUESTED, WITHHELD};
 pub(super) use self::identity::choose_router_id;
 pub use self::identity::{Identity, RouterId};
 pub(crate) use self::neighbor::AddressFamilies;
@@ -70,6 +70,8 @@ pub(super) enum Inactivity {
     NodeUnknown,
     /// The nodeSelectors of the peer select other nodes.
     OtherNodes,
+    /// The BGPPeerOptions of the peer disable it.
+    Disabled,
     /// The Secret or the BFDProfile of the peer is missing.
     Incomplete,
     /// The plan is for a node that is down.
@@ -134,6 +136,8 @@ impl Router<'_> {
         for InactivePeer { peer, cause } in &self.inactive {
             if *cause == Inactivity::Incomplete && NeighborKey::of(peer) == *entry.key() {
                 neighbor.limit_by(&peer.options);
+            } else if *cause == Inactivity::Disabled && NeighborKey::of(peer) == *entry.key() {
+                return;
             }
         }
 

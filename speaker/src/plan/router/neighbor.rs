@@ -162,6 +162,12 @@ fn merge_options(first: &mut PeerOptions, second: &PeerOptions) {
         allowed_prefixes: _,
         allowed_local_asns,
         advertise_pod_networks,
+        // Only BGPPeerOptions have these, and MetalLB's resources come first.
+        pod_network_attributes: _,
+        advertise_node_address: _,
+        node_address_attributes: _,
+        drain: _,
+        disabled: _,
         graceful_restart_time,
         long_lived_stale_time,
         add_path,
@@ -186,9 +192,9 @@ fn merge_options(first: &mut PeerOptions, second: &PeerOptions) {
 fn merge_policy(first: &mut Policy, second: Policy) {
     let Policy {
         import,
-        // The sessions set these two, after the plan.
+        // The sessions set these, after the plan.
         limits: _,
-        graceful_shutdown: _,
+        graceful_shutdown,
         reflector_client,
         cluster_id,
         readvertise,
@@ -214,6 +220,7 @@ fn merge_policy(first: &mut Policy, second: Policy) {
     }
     first.allowed_local_asns = first.allowed_local_asns.max(allowed_local_asns);
     first.any_first_as |= any_first_as;
+    first.graceful_shutdown |= graceful_shutdown;
 }
 
 // === impl Exports ===

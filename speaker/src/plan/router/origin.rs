@@ -16,8 +16,10 @@ pub(in crate::plan) struct Origin<'a> {
 pub(in crate::plan) enum OriginCause<'a> {
     /// A Service. The route goes to the neighbours that its BGPAdvertisement names, and no filter applies.
     Service(ServiceRoute),
-    /// A pod network of this Node. The route has no attributes.
+    /// A pod network of this Node. The route has the attributes of each neighbour's options.
     PodNetwork,
+    /// An InternalIP of this Node. The route goes to the neighbours whose options ask for it, with their attributes.
+    NodeAddress,
     /// Another network. The route goes to the neighbours whose export filter accepts it.
     Network(Network<'a>),
 }
@@ -66,7 +68,7 @@ impl Origin<'_> {
     pub(in crate::plan) const fn service(&self) -> Option<&ServiceRoute> {
         match &self.cause {
             OriginCause::Service(route) => Some(route),
-            OriginCause::PodNetwork | OriginCause::Network(_) => None,
+            OriginCause::PodNetwork | OriginCause::NodeAddress | OriginCause::Network(_) => None,
         }
     }
 }

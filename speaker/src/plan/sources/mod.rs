@@ -3,7 +3,7 @@
 //!
 //! | source | neighbours | origins |
 //! | --- | --- | --- |
-//! | [`metallb`] | `BGPPeer`s | Services, by `BGPAdvertisement`s |
+//! | [`metallb`] | `BGPPeer`s | Services, by `BGPAdvertisement`s; the InternalIP of this Node, by `BGPPeerOptions` |
 //! | [`mesh`] | other nodes, by `routeDistribution` | the pod networks of this Node |
 //! | [`calico`] | Calico's mesh and `BGPPeer`s | blocks, service ranges, connected and kernel routes |
 
@@ -18,7 +18,7 @@ use ferrolb_fib::plan::{KernelPlan, Owner};
 use ferrolb_source::{Family, ObjectKey, Service};
 
 pub(super) use self::mesh::reflectors;
-pub(super) use self::metallb::{Evaluation, OtherNodes};
+pub(super) use self::metallb::{Evaluation, OtherNodes, preferred_source};
 use super::router::{Router, choose_router_id};
 use super::{PodNetworks, Snapshot};
 

@@ -124,7 +124,10 @@ fn select_peers(sessions: &Sessions, peer: Option<&str>) -> Result<Vec<PeerName>
 }
 
 /// The error message for a peer that does not exist.
-fn no_peer(sessions: &Sessions, peer: &str) -> String {
+pub(super) fn no_peer(sessions: &Sessions, peer: &str) -> String {
+    if sessions.is_disabled(peer) {
+        return format!("the BGP peer {peer:?} has no session, because its BGPPeerOptions have disabled: true");
+    }
     let known: Vec<&str> = sessions.peers().iter().map(|config| config.name.as_str()).collect();
     let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
     format!("this node has no BGP peer {peer:?}; it has: {known}")

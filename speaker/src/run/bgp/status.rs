@@ -6,7 +6,7 @@ use std::time::Instant;
 use ferrolb_bfd::EchoState;
 use ferrolb_bfd::driver::SessionStatus;
 use ferrolb_bgp::driver::{PeerConfig, PeerStatus};
-use ferrolb_bgp::rib::{AdvertisedRoute, ReceivedRoute};
+use ferrolb_bgp::rib::{AdvertisedRoute, ImportRejection, ReceivedRoute};
 use ferrolb_bgp::session::{RemoteAs, Session};
 use ferrolb_bgp::wire::{AsPath, Attributes, Capability, Family, NextHop, Origin, SegmentKind};
 use jiff::{SignedDuration, Timestamp};
@@ -33,8 +33,24 @@ impl BgpSpeaker {
             peers: sessions.peers().iter().map(peer).collect(),
             listeners: status.listeners.iter().map(listener).collect(),
             waits: Vec::new(),
+            disabled: Vec::new(),
             unknown_sources: status.unknown_sources,
         }
+    }
+
+    /// Resets the session with a peer, and returns its state from before.
+    pub(in crate::run) async fn reset(&self, sessions: &Sessions, name: &str, soft: bool) -> Result<BgpPeer, String> {
+        let config = sessions.peers().iter().find(|config| config.name.as_str() == name);
+        let (config, handle) = config.zip(self.handle()).ok_or_else(|| super::dump::no_peer(sessions, name))?;
+        let before = peer(sessions, config, Clock::now());
+
+        tracing::info!(peer = name, soft, "resetting a BGP session on request");
+        let result = if soft {
+            handle.soft_reset(&config.name).await
+        } else {
+            handle.reset(&config.name, &format!("reset by an operator of {}", self.node)).await
+        };
+        result.map(|()| before).map_err(|error| format!("{name}: {error}"))
     }
 }
 
@@ -91,6 +107,10 @@ fn peer(sessions: &Sessions, config: &PeerConfig, clock: Clock) -> BgpPeer {
         error,
         last_error_at: last.map(|error| clock.text(error.at)),
         problem: of.and_then(|peer| peer.problem.as_ref()).map(ToString::to_string),
+        has_former_password: of.is_some_and(|peer| peer.problem == Some(ferrolb_bgp::driver::Problem::FormerPassword)),
+        drained: sessions.is_drained(&config.name),
+        drain_obstacle: sessions.drain_obstacle(&config.name),
+        reset_awaits: sessions.awaited_by(&config.name).map(ToString::to_string),
         session: session.map(|session| negotiated(session)),
         families: of.map_or_default(|peer| families(config, peer)),
         messages: of.map_or_default(messages),
@@ -229,7 +249,12 @@ pub(in crate::run) fn received_row(route: &ReceivedRoute) -> BgpRoute {
     }
     remarks.extend(route.failure.map(|failure| format!("last choice: {failure}")));
     remarks.extend(route.lost_by.map(|step| format!("not best: {step}")));
-    remarks.extend(route.rejected.map(|why| why.to_string()));
+    match (route.rejected, &route.rule) {
+        (Some(_), Some(rule)) => remarks.push(format!("rejected: {rule}")),
+        (Some(why @ ImportRejection::AsLoop), None) => remarks.push(format!("{why}; see allowedLocalASNumbers")),
+        (Some(why), None) => remarks.push(why.to_string()),
+        (None, _) => {}
+    }
     row(&route.prefix.to_string(), route.path_id, &route.attributes, remarks)
 }
 

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use super::firewall::Firewall;
 use super::{bridge, checks, folder, marker, ports};
 use crate::cni::{Configuration, FILE, PLUGINS, Purpose};
-use crate::plan::{PodNetwork, PodNetworkPlan};
+use crate::plan::{PodNetwork, PodNetworkPlan, node_address};
 
 use crate::run::clock::now;
 use crate::run::data_plane::has_network_policies;
@@ -115,7 +115,9 @@ impl Worker {
 
         // The table comes before the file, and so before the first pod.
         if content.is_some() && !pods.networks.is_empty() {
-            let tables = pods.unmasqueraded.as_ref().map(|exceptions| masquerade::tables(&pods.networks, exceptions));
+            let own = node_address(&pods.preferred_source, &links);
+            let tables =
+                pods.unmasqueraded.as_ref().map(|exceptions| masquerade::tables(&pods.networks, exceptions, &own));
             self.masquerade(Some(tables.unwrap_or_default())).await;
         }
         let written = content.as_ref().map(|content| self.write_file(pods, content, on_disk.as_ref()));

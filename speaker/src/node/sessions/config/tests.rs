@@ -120,13 +120,10 @@ fn options_are_part_of_the_session_and_the_transport() {
         role: Some(BGPRole::Customer),
         strict_role: true,
         maximum_prefixes: Some(10),
-        allowed_prefixes: std::sync::Arc::default(),
-        allowed_local_asns: 0,
-        advertise_pod_networks: None,
         graceful_restart_time: Some(Duration::from_secs(30)),
         long_lived_stale_time: Some(Duration::from_secs(600)),
         add_path: true,
-        add_path_receive: false,
+        ..PeerOptions::default()
     };
     let router = Peer { options, graceful_restart: true, ..at("192.0.2.1") };
     let translated = peer(&router, &node, &links);

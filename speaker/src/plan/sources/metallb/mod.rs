@@ -2,6 +2,7 @@
 
 mod advertiser;
 mod conditions;
+mod node_address;
 mod other_nodes;
 
 use std::collections::BTreeMap;
@@ -13,9 +14,10 @@ use ferrolb_config::{Config, Peer, PeerEndpoint};
 use ferrolb_source::{ObjectKey, Service};
 
 use self::advertiser::Advertiser;
+pub(in crate::plan) use self::node_address::preferred_source;
 pub(in crate::plan) use self::other_nodes::OtherNodes;
 use super::calico::is_peer_of_bird;
-use crate::plan::router::{Advertisements, Exports, InactivePeer, Inactivity, Neighbor, Router};
+use crate::plan::router::{Advertisements, Exports, InactivePeer, Inactivity, Neighbor, Origin, OriginCause, Router};
 use crate::plan::{Demotion, DrainPhase, PeerType, Reason, Snapshot, Wait, other_daemon};
 
 /// The result of evaluating Services against the BGPAdvertisements.
@@ -51,6 +53,10 @@ pub(super) fn add<'a>(
         }
     }
 
+    for address in preferred_source(snapshot, config).addresses {
+        router.origins.push(Origin { prefix: address.into(), cause: OriginCause::NodeAddress });
+    }
+
     let mut advertiser = Advertiser::new(snapshot, config, router);
     let mut reasons = Vec::new();
     for (key, service) in services {
@@ -64,6 +70,9 @@ fn inactivity(snapshot: &Snapshot, config: &Config, peer: &Peer) -> Option<Inact
     let Some(me) = snapshot.node(&snapshot.me) else { return Some(Inactivity::NodeUnknown) };
     if !peer.covers_node(&me.labels) {
         return Some(Inactivity::OtherNodes);
+    }
+    if peer.options.disabled {
+        return Some(Inactivity::Disabled);
     }
     if !peer.is_complete() {
         return Some(Inactivity::Incomplete);
@@ -87,9 +96,13 @@ fn neighbor(config: &Config, peer: &Arc<Peer>, need_pods: bool) -> Neighbor {
     let pod_networks = peer.options.advertise_pod_networks.unwrap_or(need_pods);
     let exports = Exports { advertisements: Some(advertisements), pod_networks, ..Exports::default() };
 
-    // The clients of a route reflector accept only routes to pods, but those of a router would count towards their prefix limit.
-    let policy =
-        Policy { no_advertise: true, allowed_local_asns: peer.options.allowed_local_asns, ..Policy::default() };
+    let policy = Policy {
+        // The clients of a route reflector accept only routes to pods, but those of a router would count towards their prefix limit.
+        no_advertise: true,
+        allowed_local_asns: peer.options.allowed_local_asns,
+        graceful_shutdown: peer.options.drain,
+        ..Policy::default()
+    };
     let peer_type = if peer.node_selectors.is_empty() { PeerType::GlobalPeer } else { PeerType::NodePeer };
     Neighbor::new(Arc::clone(peer), None, peer_type, policy, exports)
 }

@@ -4,6 +4,7 @@
 //! Everything follows from the name, so that a packet dump reads without a table: `node-3` is 10.10.0.13 and
 //! fd00:10:10::13, 02:00:00:00:00:03, and its pods are 10.244.3.0/24 and fd00:10:244:3::/64.
 
+pub(crate) mod fabric;
 mod mac;
 mod replacement;
 
@@ -13,6 +14,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use serde::{Deserialize, Serialize};
 
+pub use self::fabric::Fabric;
 pub use self::mac::Mac;
 pub(crate) use self::replacement::host_of;
 use crate::variant::HostVariant;
@@ -138,6 +140,8 @@ pub struct Layout {
     /// each node's pod is a separate host: `pod-1` behind `node-1`.
     #[serde(default)]
     learned_routes: Option<RouteMode>,
+    #[serde(default)]
+    fabric: Option<Fabric>,
 }
 
 /// The AS of the router of that name: `tor-2` is in 64602.
@@ -304,7 +308,7 @@ impl Layout {
         ];
         hosts.extend((1..=nodes.min(MAX_NODES)).map(|number| Host::node(number, family)));
         hosts.push(Host::infrastructure("client", HostKind::Client, 100, family));
-        Self { family, hosts, learned_routes: None }
+        Self { family, hosts, learned_routes: None, fabric: None }
     }
 
     /// A network for a cluster, which assigns the addresses of its pods itself. `control` is a Node, with the pod networks of
@@ -431,7 +435,7 @@ impl Layout {
 
     /// A network of the given hosts.
     pub(crate) fn of(family: Family, hosts: Vec<Host>, learned_routes: Option<RouteMode>) -> Self {
-        Self { family, hosts, learned_routes }
+        Self { family, hosts, learned_routes, fabric: None }
     }
 
     /// The routers, in order of their number.

@@ -25,6 +25,7 @@
 //! | [`cluster::Cluster`] | a lab whose hosts run kubelet, containerd and kube-proxy, or are kind's nodes | Kubernetes |
 //! | [`chaos`] | random faults; after each, exactly one node answers for an address | |
 //! | [`chaos::compare`] | the same events with ferrolb and with MetalLB, and what clients lose | |
+//! | [`Fabric`], [`fabric`] | nodes behind two leaves and a spine; the events of such a network, and what clients lose | RFC 7938 |
 //! | [`consistency`] | random edits of Services while controllers are killed, with a checker of invariants | |
 //! | [`image`] | a container image without a container engine | OCI image layout |
 //!
@@ -60,6 +61,7 @@ pub mod control_plane;
 mod defect;
 mod demo;
 mod error;
+pub mod fabric;
 mod flows;
 pub mod host_tools;
 mod id_map;
@@ -93,7 +95,7 @@ pub use self::defect::{Defect, FAULTS_SHOW_WITHIN};
 pub use self::error::Error;
 pub use self::flows::{Flow, Traffic};
 pub use self::lab::{Capture, Flows, Lab, Packets, Ping, Probe};
-pub use self::layout::{Family, Host, HostKind, Layout, Mac, Pod, RouteMode, Router};
+pub use self::layout::{Fabric, Family, Host, HostKind, Layout, Mac, Pod, RouteMode, Router};
 pub use self::missing::Missing;
 pub use self::namespaces::{KUBECONFIG, KUBECTL};
 pub use self::observer::{Announcement, Answer};

@@ -7,7 +7,8 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use crate::layout::{
-    Family, Layout, MAX_NODES, MAX_SERVICES, NODES_ASN, RouteMode, Router, in_second_network, routed, router_asn,
+    Fabric, Family, Layout, MAX_NODES, MAX_SERVICES, NODES_ASN, RouteMode, Router, in_second_network, routed,
+    router_asn,
 };
 use crate::variant::HostVariant;
 
@@ -32,6 +33,10 @@ pub struct Options {
     /// A router that the nodes speak BGP with, and its daemon; given twice, there are two: tor-1, tor-2.
     #[arg(long = "router", value_enum, value_name = "DAEMON")]
     pub routers: Vec<Router>,
+    /// Put the nodes behind two leaves, tor-1 and tor-2, with the gateway as their spine and the values of docs/racks.md. The leaves are
+    /// FRR and BIRD, unless --router is given twice.
+    #[arg(long, value_enum)]
+    pub fabric: Option<Fabric>,
     /// Make each node's pod a host of its own (pod-1, pod-2, ...), which speakers distribute the routes to: by BGP (mesh), or from the
     /// Node objects (host-gw).
     #[arg(long, value_enum)]
@@ -86,6 +91,7 @@ impl Default for Options {
             hosts: Vec::new(),
             family: Family::default(),
             routers: Vec::new(),
+            fabric: None,
             routes: None,
             services: 1,
             profile: None,
@@ -112,14 +118,33 @@ impl Options {
         if self.hosts.contains(&HostVariant::Calico) && (self.routes.is_some() || self.hosts.len() > 1) {
             return Err("--host calico brings its own routes and rules: leave out --routes and other kinds".to_owned());
         }
+        if self.fabric.is_some() {
+            if self.routers().len() != 2 {
+                return Err("--fabric has two leaves: give --router twice, or not at all".to_owned());
+            }
+            if self.family == Family::Ipv6 || self.networks > 1 || !self.hosts.is_empty() || self.metallb {
+                return Err(
+                    "--fabric needs IPv4 or dual stack, and does not combine with --networks, --host or --metallb"
+                        .to_owned(),
+                );
+            }
+        }
         if self.metallb && self.api != Api::Kube {
             return Err("--metallb needs an API server: add --api kube".to_owned());
         }
         Ok(())
     }
 
+    /// The daemons of `tor-1`, `tor-2` and so on.
+    pub(crate) fn routers(&self) -> &[Router] {
+        if self.fabric.is_some() && self.routers.is_empty() { &[Router::Frr, Router::Bird] } else { &self.routers }
+    }
+
     /// The values of the lab. With two networks, the default pool and `tor-1` are in the second one, and replies return there.
     pub(crate) fn values_or_default(&self) -> String {
+        if let (Some(fabric), None) = (self.fabric, &self.values) {
+            return crate::fabric::Values::new(fabric, self.family).to_string();
+        }
         let values = self.values.clone().unwrap_or_else(|| default_values(self.family, &self.routers, self.routes));
         if self.values.is_some() || self.networks == 1 {
             return values;

@@ -272,6 +272,9 @@ pub struct State {
     /// How nodes learn the routes to the pods of others.
     #[serde(default)]
     pub learned_routes: Option<RouteMode>,
+    /// The routed network of the nodes.
+    #[serde(default)]
+    pub fabric: Option<crate::layout::Fabric>,
     /// The hosts.
     pub hosts: Vec<HostState>,
     /// The processes that the lab runs, in order of their names.

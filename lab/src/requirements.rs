@@ -80,7 +80,8 @@ pub fn missing_requirements() -> Vec<Missing> {
 pub fn missing_for(options: &Options) -> Vec<Missing> {
     let mut missing = missing_requirements();
     if missing.is_empty() {
-        missing.extend(missing_routers(&options.routers));
+        missing.extend(missing_routers(options.routers()));
+        missing.extend(options.fabric.and_then(|_| missing_command("bird", "bird2")));
         missing.extend(options.hosts.iter().copied().filter_map(missing_for_host));
     }
     missing

@@ -14,6 +14,7 @@ mod conformance;
 mod connections;
 mod controllers;
 mod dead_endpoints;
+mod fabric;
 mod failover;
 mod faults;
 mod fixed_addresses;

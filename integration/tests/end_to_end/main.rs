@@ -32,6 +32,8 @@ mod controller;
 #[cfg(test)]
 mod devices;
 #[cfg(test)]
+mod fabric;
+#[cfg(test)]
 mod failover;
 #[cfg(test)]
 mod faults;

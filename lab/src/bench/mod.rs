@@ -6,6 +6,7 @@ mod avoidance;
 mod cluster;
 mod control_plane;
 mod crashes;
+mod fabric;
 mod fleet;
 mod keepalived;
 mod kernel;
@@ -60,6 +61,8 @@ enum Part {
     ControlPlane,
     /// One speaker among 8 and 80, and with up to ten thousand Services.
     Fleet,
+    /// Maintenance and failures of two leaves, on a cluster. Not part of the default.
+    Fabric,
 }
 
 /// The flags of `lab bench`.
@@ -136,6 +139,9 @@ pub(crate) fn bench(options: &BenchOptions) -> Result<bool, Error> {
     }
     if options.parts.contains(&Part::Fleet) {
         kept &= fleet::measure(&mut report)?;
+    }
+    if options.parts.contains(&Part::Fabric) {
+        kept &= fabric::measure(&mut report)?;
     }
     Ok(kept)
 }

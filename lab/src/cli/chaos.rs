@@ -4,12 +4,15 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use rand::SeedableRng as _;
+use rand::rngs::StdRng;
 
 use crate::chaos::{self, ClusterTarget, LabTarget, Limit, Plan, Target};
 use crate::cluster::{self, Cluster, KindMode};
 use crate::error::Error;
+use crate::fabric::{Event, Site};
 use crate::lab::Lab;
-use crate::layout::{Family, MAX_NODES, Router};
+use crate::layout::{Fabric, Family, MAX_NODES, Router};
 use crate::options::{Api, Options};
 use crate::report::print;
 use crate::requirements::{missing_for_host, missing_rewriting};
@@ -50,6 +53,9 @@ pub(super) struct ChaosArguments {
     /// Kinds of host, as for `lab up`; default: drawn from the seed.
     #[arg(long = "host", value_enum, value_delimiter = ',', value_name = "KIND")]
     hosts: Vec<HostVariant>,
+    /// Put the nodes behind two leaves, as for `lab up`, and draw the events of that network in place of the usual faults.
+    #[arg(long, value_enum, conflicts_with_all = ["networks", "hosts", "without"])]
+    fabric: Option<Fabric>,
     /// Address families.
     #[arg(long, value_enum, default_value_t)]
     family: Family,
@@ -70,6 +76,9 @@ pub(super) struct ClusterChaosArguments {
     /// Number of faults.
     #[arg(long, default_value_t = DEFAULT_FAULTS)]
     faults: usize,
+    /// Put the nodes behind two leaves, and draw the events of that network.
+    #[arg(long, value_enum, conflicts_with = "kind")]
+    fabric: Option<Fabric>,
     /// Let kind make the cluster. A failure exports its logs to target/kind/logs.
     #[arg(long)]
     kind: bool,
@@ -104,6 +113,11 @@ pub(super) fn run(arguments: &ChaosArguments) -> Result<u8, Error> {
         ..Options::default()
     };
 
+    if let Some(fabric) = arguments.fabric {
+        let lab = Lab::up(Options { fabric: Some(fabric), networks: 1, ..options })?;
+        let code = in_fabric(Site::in_lab(&lab)?, fabric, arguments.nodes, seed, arguments.limit())?;
+        return lab.down().map(|()| code);
+    }
     if options.hosts.is_empty() {
         for variant in chaos::draw_hosts(seed, &options) {
             match missing_for_host(variant) {
@@ -130,6 +144,13 @@ pub(super) fn run(arguments: &ChaosArguments) -> Result<u8, Error> {
 pub(super) fn on_cluster(arguments: ClusterChaosArguments) -> Result<u8, Error> {
     let seed = arguments.seed.unwrap_or_else(rand::random);
     print(&format!("SEED={seed}\n"))?;
+    if let Some(fabric) = arguments.fabric {
+        let options = cluster::Options { fabric: Some(fabric), image: arguments.image, ..cluster::Options::default() };
+        let cluster = Cluster::up(&options)?;
+        let code =
+            in_fabric(Site::in_cluster(&cluster)?, fabric, options.nodes, seed, Limit::Faults(arguments.faults))?;
+        return cluster.down().map(|()| code);
+    }
     let cluster = Cluster::up(&cluster::Options {
         family: Family::Dual,
         routers: vec![Router::Frr],
@@ -149,6 +170,24 @@ pub(super) fn on_cluster(arguments: ClusterChaosArguments) -> Result<u8, Error> 
 
     cluster.down()?;
     code
+}
+
+/// Draws events of a fabric until one costs too much; returns the exit code.
+fn in_fabric(mut site: Site<'_>, fabric: Fabric, nodes: u8, seed: u64, limit: Limit) -> Result<u8, Error> {
+    let (mut rng, began) = (StdRng::seed_from_u64(seed), crate::clock::now());
+    let mut done = 0;
+    while match limit {
+        Limit::Faults(count) => done < count,
+        Limit::Time(time) => began.elapsed() < time,
+    } {
+        let outcome = site.observe(Event::draw(&mut rng, fabric, nodes))?;
+        done += 1;
+        print(&format!("{done:>3}  {outcome}\n"))?;
+        if !outcome.is_within_bounds() {
+            return print(&format!("VIOLATED: that is too much\nSEED={seed} does the same again\n")).map(|()| 1);
+        }
+    }
+    print(&format!("{done} events of SEED={seed} broke no rule\n")).map(|()| 0)
 }
 
 /// Runs the plan and prints the report; returns the exit code.

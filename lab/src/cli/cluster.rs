@@ -134,6 +134,7 @@ fn up(name: &str, ClusterUpArguments { mut options, managed }: ClusterUpArgument
         networks: options.networks,
         family: options.family,
         routers: options.routers.clone(),
+        fabric: options.fabric,
         binaries: options.binaries.clone(),
         no_daemons: true,
         ..Options::default()

@@ -102,7 +102,7 @@ fn identities(layout: &Layout) -> Vec<Identity> {
 /// A Node object before its kubelet registers, with the podCIDRs of the layout and these taints.
 pub(crate) fn node_object(node: &Host, taints: &[Value]) -> Value {
     let cidrs = node.pod.as_ref().map_or_default(|pod| pod.cidrs.clone());
-    let mut labels = json!({});
+    let mut labels = node.rack().map_or_else(|| json!({}), |rack| json!({ "rack": format!("r{rack}") }));
     let mut taints = taints.to_vec();
     if node.kind == HostKind::Control {
         labels = json!({ CONTROL_PLANE: "", "node.kubernetes.io/exclude-from-external-load-balancers": "" });

@@ -16,7 +16,7 @@ use super::{KindMode, ProxyMode, helm, kind, kubectl, machine_folder, query};
 use crate::clock;
 use crate::error::{Error, system};
 use crate::lab::Lab;
-use crate::layout::{Family, Router, SWITCH};
+use crate::layout::{Fabric, Family, Router, SWITCH};
 use crate::protocol::Request;
 
 /// The most nodes: each is a kubelet, a containerd and a kube-proxy on this machine.
@@ -52,6 +52,9 @@ pub struct Options {
     /// A router that the nodes speak BGP with, and its daemon; given twice, there are two: tor-1, tor-2.
     #[arg(long = "router", value_enum, value_name = "DAEMON")]
     pub routers: Vec<Router>,
+    /// Put the nodes behind two leaves, as for `lab up`. docs/racks.md has the values to install.
+    #[arg(long, value_enum, conflicts_with_all = ["kind", "flannel", "metallb"])]
+    pub fabric: Option<Fabric>,
     /// Archive with the image of ferrolb, as `make image` writes it; default: made of the binaries where `lab` is.
     #[arg(long)]
     pub image: Option<PathBuf>,
@@ -93,6 +96,7 @@ impl Default for Options {
             proxy: ProxyMode::default(),
             family: Family::default(),
             routers: Vec::new(),
+            fabric: None,
             image: None,
             metallb: false,
             flannel: false,

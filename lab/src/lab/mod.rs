@@ -105,7 +105,8 @@ impl Lab {
     /// When the lab cannot be reached.
     pub fn current_layout(&self) -> Result<Layout, Error> {
         let state = self.state()?;
-        Ok(Layout::of(state.family, state.hosts.into_iter().map(|state| state.host).collect(), state.learned_routes))
+        let hosts = state.hosts.into_iter().map(|state| state.host).collect();
+        Ok(Layout::of(state.family, hosts, state.learned_routes).with_fabric(state.fabric))
     }
 
     /// The current state of the lab.

@@ -1,13 +1,13 @@
 //! Next hops in the kernels of the routers of a [`Lab`](super::Lab).
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::IpAddr;
 
 use serde_json::Value;
 
 use super::Lab;
 use crate::error::Error;
-use crate::layout::{Host, Mac};
+use crate::layout::Host;
 
 // === impl Lab ===
 
@@ -34,7 +34,7 @@ impl Lab {
             let several = route.get("nexthops").and_then(Value::as_array);
             several.map_or_else(|| vec![route], |several| several.iter().collect())
         });
-        let gateways = hops.filter_map(|hop| hop.get("gateway")?.as_str());
+        let gateways = hops.filter_map(|hop| hop.get("gateway").or(hop.pointer("/via/host"))?.as_str());
         Ok(gateways.map(|gateway| self.host_at(gateway)).collect())
     }
 
@@ -42,28 +42,11 @@ impl Lab {
     fn host_at(&self, address: &str) -> String {
         let found = address.parse::<IpAddr>().ok().and_then(|address| {
             let has = |host: &&Host| {
-                let link_locals = [host.mac, host.second_mac()].map(|mac| IpAddr::V6(link_local(mac)));
+                let link_locals = [host.mac, host.second_mac()].map(|mac| IpAddr::V6(mac.link_local()));
                 host.addresses.iter().chain(&host.second_addresses).chain(&link_locals).any(|own| *own == address)
             };
             self.layout().hosts().iter().find(has)
         });
         found.map_or_else(|| address.to_owned(), |host| host.name.clone())
-    }
-}
-
-/// RFC 4291 appendix A: the modified EUI-64 of a hardware address.
-fn link_local(mac: Mac) -> Ipv6Addr {
-    let Mac([first, second, third, last @ ..]) = mac;
-    let [high, middle, low] = last;
-    Ipv6Addr::from([0xfe, 0x80, 0, 0, 0, 0, 0, 0, first ^ 2, second, third, 0xff, 0xfe, high, middle, low])
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn link_local_addresses_follow_from_hardware_addresses() {
-        assert_eq!(link_local(Mac([2, 0, 0, 0, 0, 1])), "fe80::ff:fe00:1".parse::<Ipv6Addr>().unwrap());
     }
 }

@@ -26,6 +26,14 @@ impl fmt::Debug for Mac {
     }
 }
 
+impl Mac {
+    /// The link-local address with the modified EUI-64 of this one (RFC 4291 appendix A).
+    pub(crate) fn link_local(self) -> std::net::Ipv6Addr {
+        let Self([first, second, third, high, middle, low]) = self;
+        [0xfe, 0x80, 0, 0, 0, 0, 0, 0, first ^ 2, second, third, 0xff, 0xfe, high, middle, low].into()
+    }
+}
+
 impl FromStr for Mac {
     type Err = BadMac;
 
@@ -74,5 +82,10 @@ mod tests {
         for wrong in ["", "02:00:00:00:ee", "02:00:00:00:ee:01:02", "02:00:00:00:ee:zz"] {
             assert_eq!(wrong.parse::<Mac>(), Err(BadMac), "{wrong}");
         }
+    }
+
+    #[test]
+    fn link_local_addresses_follow_from_hardware_addresses() {
+        assert_eq!(Mac([2, 0, 0, 0, 0, 1]).link_local().to_string(), "fe80::ff:fe00:1");
     }
 }

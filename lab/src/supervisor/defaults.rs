@@ -94,6 +94,7 @@ pub(super) fn nodes(layout: &Layout, drained: &BTreeSet<String>) -> (&'static st
         let cidrs = node.pod.as_ref().map_or_default(|pod| pod.cidrs.as_slice());
         let (first, all) = (cidrs.first().cloned().unwrap_or_default(), quoted(cidrs));
         let reflector = if layout.is_reflector(&node.name) { ", ferrolb.io/route-reflector: \"\"" } else { "" };
+        let rack = node.rack().map_or_default(|rack| format!(", rack: r{rack}"));
         write!(
             text,
             "---\n\
@@ -102,7 +103,7 @@ pub(super) fn nodes(layout: &Layout, drained: &BTreeSet<String>) -> (&'static st
              metadata:\n\
              \x20 name: {name}\n\
              \x20 creationTimestamp: \"{CREATED}\"\n\
-             \x20 labels: {{kubernetes.io/hostname: {name}, kubernetes.io/os: linux{reflector}}}\n\
+             \x20 labels: {{kubernetes.io/hostname: {name}, kubernetes.io/os: linux{reflector}{rack}}}\n\
              spec:\n\
              \x20 podCIDR: \"{first}\"\n\
              \x20 podCIDRs: [{all}]\n"

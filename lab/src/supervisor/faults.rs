@@ -65,7 +65,7 @@ impl Supervisor {
     pub(super) fn current_layout(&self) -> Layout {
         let active = self.active.lock();
         let hosts = self.layout.hosts().iter().map(|host| active.host(host)).collect();
-        Layout::of(self.layout.family(), hosts, self.layout.learned_routes())
+        Layout::of(self.layout.family(), hosts, self.layout.learned_routes()).with_fabric(self.layout.fabric())
     }
 
     /// Crashes a node, deletes its Node, and boots its successor.
@@ -73,6 +73,9 @@ impl Supervisor {
         let _one_at_a_time = self.one_fault.lock().await;
         self.needs_own_objects()?;
         let host = self.node(node)?;
+        if has_new_address && self.layout.fabric().is_some() {
+            return Err(Error::Refused { reason: "the leaves know only the nodes' first addresses".to_owned() });
+        }
         self.crash(node).await?;
 
         let layout = self.current_layout();
@@ -354,7 +357,13 @@ impl Supervisor {
             }
 
             let running = |name: &str| matches!(self.processes.phase(name), Some(Phase::Running { .. }));
-            self.plug(&topology::ports(&self.layout, &host.name), Carrier::Up).await?;
+            self.plug(&topology::powered_ports(&self.layout, &host.name), Carrier::Up).await?;
+            // A link needs power at both ends.
+            let crashed = self.active.lock().crashed.clone();
+            let dark: Vec<String> = crashed.iter().flat_map(|it| topology::powered_ports(&self.layout, it)).collect();
+            if self.layout.fabric().is_some() && !dark.is_empty() {
+                self.plug(&dark, Carrier::Down).await?;
+            }
             self.set_up(host).await?;
             let in_pod = self.layout.pod_of(&host.name).map_or_default(|pod| self.processes.in_place(&pod));
             for spec in in_pod.into_iter().chain(self.processes.in_place(&host.name)) {
@@ -372,7 +381,7 @@ impl Supervisor {
     /// Crashes a machine: its port at the switch goes down, then everything on it is killed. In this order, so that nothing of
     /// the dying processes (a TCP reset, a leave message) gets out.
     pub(super) async fn crash(&self, host: &str) -> Result<(), Error> {
-        self.plug(&topology::ports(&self.layout, host), Carrier::Down).await?;
+        self.plug(&topology::powered_ports(&self.layout, host), Carrier::Down).await?;
         self.processes.kill_all_in(host).await?;
         match self.layout.pod_of(host) {
             Some(pod) => self.processes.kill_all_in(&pod).await,

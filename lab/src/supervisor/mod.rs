@@ -12,8 +12,10 @@ mod daemons;
 mod defaults;
 mod defects;
 mod events;
+mod fabric;
 mod faults;
 mod kind;
+mod leaves;
 mod manifests;
 mod metallb;
 mod neighbours;
@@ -139,10 +141,11 @@ async fn run(setup: Setup, init_pid: u32, listener: UnixListener, events: Arc<Ev
         Some(cluster) if cluster.kind.is_some() => Layout::for_kind(options.nodes, options.family),
         Some(_) => Layout::for_cluster(options.nodes, options.family),
     };
-    let layout = layout.with_routers(&options.routers).with_networks(options.networks).with_variants(&options.hosts);
+    let layout = layout.with_routers(options.routers()).with_networks(options.networks).with_variants(&options.hosts);
+    let layout = layout.with_fabric(options.fabric);
     // MetalLB's speakers do not distribute pod routes.
     let layout = layout.with_learned_routes(match &setup.cluster {
-        None => options.routes,
+        None => options.routes.or(options.fabric.map(|_| RouteMode::Mesh)),
         Some(cluster) if cluster.kind.as_ref().is_some_and(|kind| kind.mode.has_network_plugin()) => None,
         Some(cluster) if cluster.flannel.is_some() => None,
         Some(cluster) => cluster.metallb.is_none().then_some(RouteMode::Mesh),
@@ -188,7 +191,8 @@ async fn build(setup: &Setup, layout: &Layout, runner: &Runner, events: &Events)
         // Docker makes their namespaces and cables.
         hosts.retain(|host| !crate::cluster::kind::is_container(host));
     }
-    topology::build(runner, &Layout::of(layout.family(), hosts, layout.learned_routes()), uplink).await?;
+    let in_namespaces = Layout::of(layout.family(), hosts, layout.learned_routes()).with_fabric(layout.fabric());
+    topology::build(runner, &in_namespaces, uplink).await?;
     let manifests = Manifests::new(Path::new(SOURCE_FOLDER));
     if let Some(cluster) = &setup.cluster {
         return Ok(ObjectStore::ApiServer(Box::new(cluster::prepare(cluster, layout, manifests).await?)));
@@ -288,8 +292,11 @@ impl Supervisor {
         let Some(binaries) = &self.setup.binaries else { return Ok(Vec::new()) };
         let (layout, origin) = (self.current_layout(), self.store.origin().await?);
         let options = &self.setup.options;
-        let (profile, more) = (options.profile.as_deref(), options.speaker_flags.as_slice());
-        let mut specs = daemons::daemons(&self.setup.lab, binaries, &layout, &origin, profile, more);
+        let mut more = options.speaker_flags.clone();
+        // The chart gives this flag for the manual's values.
+        more.extend(options.fabric.map(|_| "--tunnel-port=7948".to_owned()));
+        let mut specs =
+            daemons::daemons(&self.setup.lab, binaries, &layout, &origin, options.profile.as_deref(), &more);
 
         if let Some(program) = &self.setup.metallb_speaker {
             self.store.apply(metallb::PODS_FILE, &metallb::pods(&layout)).await?;
@@ -432,6 +439,7 @@ impl Supervisor {
             init_pid: self.init_pid,
             family: self.layout.family(),
             learned_routes: self.layout.learned_routes(),
+            fabric: self.layout.fabric(),
             hosts: self.layout.hosts().iter().map(host).collect(),
             processes: self.processes.states(),
             api_server: self.store.api_server().map(ApiServer::address),

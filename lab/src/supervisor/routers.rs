@@ -2,7 +2,7 @@
 //!
 //! A router is in an AS of its own ([`router_asn`]), the nodes in [`NODES_ASN`]. It takes what the nodes announce inside
 //! the routed pool, puts it into the kernel with all next hops (ECMP), and detects by BFD when a node is gone.
-//! It opens no session itself.
+//! It opens no session itself. In a fabric, [`leaves`] has the configuration.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -14,6 +14,7 @@ use std::process::Command;
 use nix::mount::{MsFlags, mount};
 use nix::unistd::User;
 
+use super::leaves;
 use super::processes::Spec;
 use crate::error::{Error, system};
 use crate::layout::{Host, HostKind, Layout, NODES_ASN, Router, router_asn};
@@ -42,7 +43,11 @@ pub(super) fn specs(layout: &Layout) -> Result<Vec<Spec>, Error> {
         give_to_frr(crashes)?;
     }
     for host in layout.hosts() {
-        let HostKind::Router(router) = host.kind else { continue };
+        let router = match host.kind {
+            HostKind::Router(router) => router,
+            HostKind::Gateway if layout.fabric().is_some() => Router::Bird,
+            HostKind::Gateway | HostKind::Control | HostKind::Node | HostKind::Client => continue,
+        };
         let folder = folder(&host.name);
         fs::create_dir_all(&folder).map_err(system(format!("make {}", folder.display())))?;
         match router {
@@ -94,11 +99,15 @@ fn frr(host: &Host, layout: &Layout, folder: &Path) -> Result<Vec<Spec>, Error> 
     // Start them in order, as FRR's own scripts do: a daemon that finds no zebra retries only after 10 s, and bgpd's requests
     // to a bfdd that does not run yet are lost.
     let clients = format!("vtysh --vty_socket {} -d zebra -c 'show zebra client summary'", folder.display());
+    let (interval, bgp) = match layout.fabric() {
+        Some(_) => (leaves::BFD_INTERVAL_MS, leaves::frr(host, layout)),
+        None => (BFD_INTERVAL_MS, frr_configuration(host, layout)),
+    };
     let daemons = vec![
         // Otherwise zebra deletes an IPv6 route before it adds the changed one, and clients get "no route" in between.
         daemon("zebra", "", "true", &["--v6-rr-semantics"])?,
-        daemon("bfdd", &bfd_profile(), &format!("{clients} >/dev/null 2>&1"), control)?,
-        daemon("bgpd", &frr_configuration(host, layout), &format!("{clients} 2>/dev/null | grep -q '^bfd '"), &[])?,
+        daemon("bfdd", &bfd_profile(interval), &format!("{clients} >/dev/null 2>&1"), control)?,
+        daemon("bgpd", &bgp, &format!("{clients} 2>/dev/null | grep -q '^bfd '"), &[])?,
     ];
     give_to_frr(folder)?;
     Ok(daemons)
@@ -119,12 +128,12 @@ fn give_to_frr(folder: &Path) -> Result<(), Error> {
 }
 
 /// Configuration of `bfdd`.
-fn bfd_profile() -> String {
+fn bfd_profile(interval: u16) -> String {
     format!(
         "bfd\n\
          \x20profile nodes\n\
-         \x20 receive-interval {BFD_INTERVAL_MS}\n\
-         \x20 transmit-interval {BFD_INTERVAL_MS}\n\
+         \x20 receive-interval {interval}\n\
+         \x20 transmit-interval {interval}\n\
          \x20 detect-multiplier {BFD_MULTIPLIER}\n\
          \x20exit\n\
          exit\n"
@@ -189,7 +198,12 @@ fn frr_configuration(host: &Host, layout: &Layout) -> String {
 
 fn bird(host: &Host, layout: &Layout, folder: &Path) -> Result<Spec, Error> {
     let configuration = folder.join("bird.conf");
-    write(&configuration, &bird_configuration(host, layout))?;
+    let text = match layout.fabric() {
+        Some(_) if host.kind == HostKind::Gateway => leaves::spine(host, layout),
+        Some(_) => leaves::bird(host, layout),
+        None => bird_configuration(host, layout),
+    };
+    write(&configuration, &format!("log stderr all;\n{text}"))?;
     let path = |file: &str| folder.join(file).to_string_lossy().into_owned();
     let command = ["bird", "-f", "-c", &path("bird.conf"), "-s", &path("bird.ctl"), "-P", &path("bird.pid")];
     Ok(Spec {
@@ -201,8 +215,7 @@ fn bird(host: &Host, layout: &Layout, folder: &Path) -> Result<Spec, Error> {
 
 fn bird_configuration(host: &Host, layout: &Layout) -> String {
     let mut text = format!(
-        "log stderr all;\n\
-         router id {id};\n\
+        "router id {id};\n\
          protocol device {{ scan time 10; }}\n\
          protocol bfd {{\n\
          \x20 interface \"*\" {{ interval {BFD_INTERVAL_MS} ms; multiplier {BFD_MULTIPLIER}; }};\n\

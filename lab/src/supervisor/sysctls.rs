@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 
 use crate::error::{Error, system};
-use crate::layout::{Host, HostKind};
+use crate::layout::{Fabric, Host, HostKind};
 
 /// Paths below `/proc/sys/net`, with their values.
 type Settings = &'static [(&'static str, u32)];
@@ -54,6 +54,13 @@ const IGNORE_REDIRECTS: Settings = &[
     ("ipv6/conf/default/accept_redirects", 0),
 ];
 
+/// Spine and leaves share the LAN with the client, and the nodes of a leaf share its subnet. Real routers have links of their own.
+const NO_REDIRECTS: Settings = &[("ipv4/conf/all/send_redirects", 0), ("ipv4/conf/default/send_redirects", 0)];
+
+/// What `docs/racks.md` asks of a node with two leaves, and with unnumbered links.
+const TWO_LEAVES: Settings = &[("ipv4/conf/all/ignore_routes_with_linkdown", 1), ("ipv4/conf/all/arp_announce", 2)];
+const UNNUMBERED: Settings = &[("ipv4/conf/default/rp_filter", 0)];
+
 /// The API server listens on the switch at once, also on a machine without IPv6.
 pub(super) const SWITCH: Settings = &[("ipv6/conf/all/disable_ipv6", 0), ("ipv6/conf/default/accept_dad", 0)];
 
@@ -66,6 +73,16 @@ pub(super) fn of_host(host: &Host) -> &'static [Settings] {
         HostKind::Node | HostKind::Control => &[LINUX, NETWORK_MANAGER, DEBIAN, FORWARDING],
         HostKind::Client => &[LINUX, NETWORK_MANAGER, HASH_PORTS, IGNORE_REDIRECTS],
         HostKind::Gateway | HostKind::Router(_) => &[LINUX, NETWORK_MANAGER, HASH_PORTS, FORWARDING],
+    }
+}
+
+/// The further settings of a host in a fabric.
+pub(super) fn in_fabric(host: &Host, fabric: Option<Fabric>) -> &'static [Settings] {
+    match (host.kind, fabric) {
+        (HostKind::Gateway | HostKind::Router(_), Some(_)) => &[NO_REDIRECTS],
+        (HostKind::Node, Some(Fabric::Numbered)) => &[TWO_LEAVES],
+        (HostKind::Node, Some(Fabric::Unnumbered)) => &[TWO_LEAVES, UNNUMBERED],
+        _ => &[],
     }
 }
 

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::net::IpAddr;
 
 use super::command::Runner;
-use super::{blocks, sysctls, variants};
+use super::{blocks, fabric, sysctls, variants};
 use crate::error::Error;
 use crate::layout::{
     API_MAC, BRIDGE, Host, HostKind, INTERFACE, Layout, SWITCH, lan_prefix, second_network, second_port,
@@ -35,6 +35,9 @@ const BEHIND_ROUTER: &str = "table inet behind { chain input { type filter hook 
 pub(super) async fn build(runner: &Runner, layout: &Layout, uplink: Uplink) -> Result<(), Error> {
     sysctls::set(&[sysctls::SWITCH])?;
     runner.ip_batch(SWITCH, &switch_script(layout, uplink)).await?;
+    if layout.fabric().is_some() {
+        runner.ip_batch(SWITCH, &fabric::switch_script(layout, uplink == Uplink::ApiServer)).await?;
+    }
     for node in layout.nodes() {
         if let Some(pod) = layout.pod_of(&node.name) {
             namespaces::create_netns(&pod, || sysctls::set(sysctls::OF_POD))?;
@@ -54,7 +57,9 @@ pub(super) async fn build(runner: &Runner, layout: &Layout, uplink: Uplink) -> R
 /// Makes a host's network namespace and its cable, and configures the host as its boot would.
 pub(super) async fn add_host(runner: &Runner, layout: &Layout, host: &Host, interface: &str) -> Result<(), Error> {
     let Host { name, mac, .. } = host;
-    namespaces::create_netns(name, || sysctls::set(sysctls::of_host(host)))?;
+    namespaces::create_netns(name, || {
+        sysctls::set(&[sysctls::of_host(host), sysctls::in_fabric(host, layout.fabric())].concat())
+    })?;
 
     let cable = format!(
         "link add {name} type veth peer name {interface} netns {name} address {mac}\n\
@@ -65,6 +70,9 @@ pub(super) async fn add_host(runner: &Runner, layout: &Layout, host: &Host, inte
         let port = second_port(name);
         let peer = format!("name eth1 netns {name} address {}", host.second_mac());
         runner.ip_batch(SWITCH, &format!("link add {port} master br1 up type veth peer {peer}\n")).await?;
+    }
+    if layout.fabric().is_some() {
+        runner.ip_batch(SWITCH, &fabric::cables(host, layout)).await?;
     }
     runner.ip_batch(name, &host_script(host, layout, interface)).await?;
 
@@ -95,10 +103,17 @@ pub(super) fn ports(layout: &Layout, host: &str) -> Vec<String> {
     ports
 }
 
+/// The ports that lose their carrier when a host loses its power.
+pub(super) fn powered_ports(layout: &Layout, host: &str) -> Vec<String> {
+    let below = layout.downlinks().into_iter().filter(|link| host == format!("tor-{}", link.leaf));
+    ports(layout, host).into_iter().chain(below.map(|link| link.node_port())).collect()
+}
+
 /// A host's first port in each network.
 pub(super) fn main_ports(layout: &Layout, host: &str) -> Vec<String> {
     let has_second = layout.host(host).is_some_and(|host| !host.second_addresses.is_empty());
-    [host.to_owned()].into_iter().chain(has_second.then(|| second_port(host))).collect()
+    let in_fabric = layout.host(host).map_or_default(|host| fabric::ports(host, layout));
+    [host.to_owned()].into_iter().chain(has_second.then(|| second_port(host))).chain(in_fabric).collect()
 }
 
 /// Scripts that connect a pod with its node, as a CNI plugin does: the node has the first address of the pods' network.
@@ -145,6 +160,9 @@ fn switch_script(layout: &Layout, uplink: Uplink) -> String {
 pub(super) fn host_script(host: &Host, layout: &Layout, interface: &str) -> String {
     let mut script = String::from("link set lo up\n");
     writeln!(script, "link set {interface} up").ok();
+    if host.rack().is_some() {
+        return script + &fabric::node_script(host, layout, interface);
+    }
     for address in &host.addresses {
         if address.is_ipv6() && host.variants.contains(&HostVariant::Dhcpv6) {
             // DHCPv6 has no prefix length; the router advertises what is on the link (RFC 5942).
@@ -166,14 +184,16 @@ pub(super) fn host_script(host: &Host, layout: &Layout, interface: &str) -> Stri
             script.push_str(&sysctls::keep_neighbours("eth1"));
         }
     }
-    if host.kind != HostKind::Gateway {
+    script.push_str(&fabric::router_script(host, layout));
+    let is_leaf = layout.fabric().is_some() && matches!(host.kind, HostKind::Router(_));
+    if host.kind != HostKind::Gateway && !is_leaf {
         for gateway in layout.gateways() {
             // `default` alone would be IPv4's.
             let default = if gateway.is_ipv4() { "default" } else { "::/0" };
             writeln!(script, "route replace {default} via {gateway}").ok();
         }
     }
-    if host.kind == HostKind::Client {
+    if host.kind == HostKind::Client && layout.fabric().is_none() {
         let hops = layout.firewall().into_iter().flat_map(|router| &router.addresses);
         for (prefix, hop) in second_network(layout.family()).into_iter().zip(hops) {
             writeln!(script, "route replace {prefix} via {hop}").ok();

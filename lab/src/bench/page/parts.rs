@@ -23,6 +23,7 @@ pub(super) const PARTS: &[Part] = &[
         tables: &["crashes", "moves"],
     },
     Part { name: "connections", command: "lab cluster bench --metallb --parts connections", tables: &["connections"] },
+    Part { name: "fabric", command: "lab bench --parts fabric", tables: &["fabric"] },
     Part { name: "services", command: "lab apibench --metallb", tables: &["all-at-once", "one-by-one"] },
     Part {
         name: "memory",

@@ -219,7 +219,7 @@ fn compare(family: AddressFamily, asn: u32) {
     let received = ferrolb(&lab, "node-1", &["bgp", "routes", "--received", "p13"]).unwrap();
     let explanation = ferrolb(&lab, "node-1", &["explain-route", pool.split('/').next().unwrap()]).unwrap();
     for text in [received, explanation] {
-        assert!(text.lines().any(|line| line.contains(&pool) && line.contains("import policy")), "{text}");
+        assert!(text.lines().any(|line| line.contains(&pool) && line.contains("within a pool")), "{text}");
     }
 }
 

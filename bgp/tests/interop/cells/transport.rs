@@ -56,6 +56,8 @@ pub(super) fn cannot_rotate(kind: Kind) -> Option<&'static str> {
 pub(super) fn md5_rotated(kind: Kind) -> Result<(), String> {
     let cable = Cable::new();
     let mut router = Router { password: Some("old"), ..Router::default() }.start(kind, &cable);
+    // A speaker sends TCP keepalives to each of its routers.
+    let peer = || PeerConfig { tcp_keepalive: true, ..peer() };
     let mut speaker = Speaker::start(&cable, keyed(peer(), "old"), set(&[OUR_ROUTE], &Route::default()));
     speaker.up()?;
     eventually("the route appears", || !router.route(OUR_ROUTE).is_empty())?;

@@ -230,7 +230,8 @@ impl Journal {
             }
         }
 
-        for announcement in &plan.l2 {
+        // The new owner of a new Service may still wait for its kube-proxy.
+        for announcement in plan.l2.iter().chain(&plan.expected) {
             let vip = &announcement.claim;
             if owns(before, vip) || !owns(plan, vip) {
                 continue;
@@ -254,7 +255,9 @@ impl Journal {
 
         self.vacated.retain(|vip, _| plan.vacant.contains_key(vip) || plan.unclaimable.binary_search(vip).is_ok());
         self.claimed.retain(|vip, _| plan.vacant.contains_key(vip) || plan.claims.binary_search(vip).is_ok());
-        self.unsent.retain(|vip, _| plan.l2.binary_search_by_key(vip, |announcement| announcement.vip).is_ok());
+        self.unsent.retain(|vip, _| {
+            [&plan.l2, &plan.expected].iter().any(|list| list.binary_search_by_key(vip, |it| it.vip).is_ok())
+        });
     }
 
     /// Corrects the moves from nodes that are back without a restart. Such a node never failed; this node may have been cut off.

@@ -11,6 +11,10 @@
 //! successor is down after [`PINGS`] pings, otherwise after 50 % more. The duration of those pings is the longest
 //! tolerated stall ([`Profile::stall_tolerance`](crate::Profile::stall_tolerance)).
 //!
+//! **Beats.** Heartbeats leave at the multiples of their interval on the wall clock, and the periodic tasks run then too. At
+//! rest, most of the processor time goes into caches that have cooled during a sleep. Where the clocks of the nodes agree,
+//! datagrams arrive just after the node's own, while its caches are warm. Nothing else depends on the clocks.
+//!
 //! SWIM keeps probing in addition and finds what the ring misses: a member that goes down together with both of its
 //! predecessors, until the ring has closed. [Push-pull](super::push_pull) uses the same probe for a member that another
 //! one no longer lists.
@@ -48,8 +52,6 @@ pub(super) struct HeartbeatRing {
     successors: Vec<Successor>,
     /// Members that monitor this node; the first one gets the next heartbeat.
     predecessors: Vec<SocketAddr>,
-    /// Time of the next heartbeat.
-    next_heartbeat: Instant,
     /// Probes under way, by the address of their target.
     probes: BTreeMap<SocketAddr, MemberProbe>,
 }
@@ -75,8 +77,8 @@ struct MemberProbe {
 
 impl HeartbeatRing {
     /// The ring of a node without members.
-    pub(super) const fn new(now: Instant) -> Self {
-        Self { successors: Vec::new(), predecessors: Vec::new(), next_heartbeat: now, probes: BTreeMap::new() }
+    pub(super) const fn new() -> Self {
+        Self { successors: Vec::new(), predecessors: Vec::new(), probes: BTreeMap::new() }
     }
 
     /// Time after which a heartbeat counts as missed. With two predecessors, each gets every other heartbeat.
@@ -130,11 +132,6 @@ impl HeartbeatRing {
     /// Time at which the next heartbeat may be missed.
     pub(super) fn next_due(&self) -> Option<Instant> {
         self.unprobed().map(|successor| successor.due).min()
-    }
-
-    /// The earlier of `at` and the next heartbeat after `now`. A periodic task that runs then needs no wake-up of its own.
-    pub(super) fn align(&self, now: Instant, at: Instant) -> Instant {
-        if now < self.next_heartbeat { at.min(self.next_heartbeat) } else { at }
     }
 
     /// Notes that this node did not run for `late`. Answers to its pings of that time may have been lost.
@@ -192,11 +189,21 @@ impl Gossip {
             self.ring.predecessors.rotate_left(1);
             self.send(predecessor, &Message::Probe(Probe::Heartbeat));
         }
-        // Counted from the due time, so that late timers do not add up.
+        self.timers.add(self.next_beat(now), Task::Heartbeat);
+    }
+
+    /// The first beat after an instant.
+    pub(super) fn next_beat(&self, after: Instant) -> Instant {
         let interval = self.profile.probe_period / 2;
-        let next = self.ring.next_heartbeat.checked_add(interval).filter(|next| *next > now);
-        self.ring.next_heartbeat = next.or_else(|| now.checked_add(interval)).unwrap_or(now);
-        self.timers.add(self.ring.next_heartbeat, Task::Heartbeat);
+        let clock =
+            Duration::from_millis(self.started_ms).saturating_add(after.saturating_duration_since(self.started));
+        let past = Duration::from_nanos_u128(clock.as_nanos() % interval.as_nanos());
+        after.checked_add(interval.saturating_sub(past)).unwrap_or(after)
+    }
+
+    /// The beat that is nearest to an instant. A periodic task that runs then needs no wake-up of its own.
+    pub(super) fn nearest_beat(&self, at: Instant) -> Instant {
+        self.next_beat(at.checked_sub(self.profile.probe_period / 4).unwrap_or(at))
     }
 
     /// Probes the successors that missed a heartbeat.
@@ -310,7 +317,7 @@ mod tests {
 
     fn ring_of(me: &Identity, all: &[Identity]) -> HeartbeatRing {
         let others: Vec<&Identity> = all.iter().filter(|other| *other != me).collect();
-        let mut ring = HeartbeatRing::new(origin());
+        let mut ring = HeartbeatRing::new();
         ring.update(origin(), me.addr, &others);
         ring
     }

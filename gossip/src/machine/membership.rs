@@ -201,7 +201,13 @@ impl Gossip {
             }
             while let Some((after, timer)) = effects.to_schedule() {
                 let at = now.checked_add(after).unwrap_or(now);
-                let at = if matches!(timer, Timer::PeriodicGossip(_)) { self.ring.align(now, at) } else { at };
+                let at = match timer {
+                    Timer::PeriodicGossip(_) => at.min(self.next_beat(now)),
+                    Timer::ProbeRandomMember(_) | Timer::SendIndirectProbe { .. } | Timer::PeriodicAnnounce(_) => {
+                        self.nearest_beat(at)
+                    }
+                    Timer::ChangeSuspectToDown { .. } | Timer::PeriodicAnnounceDown(_) | Timer::RemoveDown(_) => at,
+                };
                 self.timers.add(at, Task::Swim(timer));
             }
             let has_notifications = !notifications.is_empty();
@@ -331,7 +337,7 @@ impl Gossip {
     /// A node without members announces itself to more of them. Otherwise it could miss the one that is alive among
     /// many that are not, and assume that it is the only node.
     pub(super) fn announce_to_seeds(&mut self, now: Instant) {
-        self.schedule(now, SEED_INTERVAL, Task::AnnounceToSeeds);
+        self.schedule_on_beat(now, SEED_INTERVAL, Task::AnnounceToSeeds);
         let is_alone = self.other_members().is_empty();
         if is_alone && now < self.quiet_until {
             return;

@@ -243,7 +243,7 @@ impl Gossip {
             quiet_until: now,
             contacts: Contacts::default(),
             suspects: SuspectContacts::default(),
-            ring: HeartbeatRing::new(now),
+            ring: HeartbeatRing::new(),
             partition: PartitionDetector::default(),
             flaps: FlapDetector::default(),
             former: FormerMembers::default(),
@@ -351,8 +351,7 @@ impl Gossip {
         let seed = self.jitter(membership::SEED_INTERVAL);
         self.schedule(now, sync, Task::CompareDigests);
         self.schedule(now, seed, Task::AnnounceToSeeds);
-        let heartbeat = self.jitter(self.profile.probe_period);
-        self.schedule(now, heartbeat, Task::Heartbeat);
+        self.timers.add(self.next_beat(now), Task::Heartbeat);
         self.schedule(now, CLEANUP_INTERVAL, Task::Cleanup);
         self.schedule(now, readiness::ALONE_TIMEOUT, Task::CheckReadiness);
     }
@@ -502,6 +501,10 @@ impl Gossip {
 
     fn schedule(&mut self, now: Instant, after: Duration, task: Task) {
         self.timers.add(now.checked_add(after).unwrap_or(now), task);
+    }
+
+    fn schedule_on_beat(&mut self, now: Instant, after: Duration, task: Task) {
+        self.timers.add(self.nearest_beat(now.checked_add(after).unwrap_or(now)), task);
     }
 
     /// A random fraction of an interval.

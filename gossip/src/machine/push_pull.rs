@@ -67,7 +67,7 @@ impl Pulls {
 impl Gossip {
     /// Sends the digest of this node's state to one random member.
     pub(super) fn compare_digests(&mut self, now: Instant) {
-        self.schedule(now, DIGEST_INTERVAL, Task::CompareDigests);
+        self.schedule_on_beat(now, DIGEST_INTERVAL, Task::CompareDigests);
         if let Some(peer) = self.pick(&self.other_members()) {
             let digest = Digest { state: self.digest(), answer: true, facts: Some(self.facts_digest()) };
             self.send(peer, &Message::Digest(digest));

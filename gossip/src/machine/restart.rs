@@ -152,7 +152,7 @@ impl Gossip {
         }
         self.partition.reset();
         self.last_contact = now;
-        self.ring = HeartbeatRing::new(now);
+        self.ring = HeartbeatRing::new();
         let (readiness, wait) = if known.is_empty() {
             (Readiness::alone_before(now), readiness::SEED_TIMEOUT)
         } else {

@@ -341,3 +341,46 @@ fn a_fresh_start_takes_a_boot_stamp_after_the_newest_known() {
     assert_eq!(view.me.boot, 1_800_000_000_001);
     assert_eq!(view.owner(IpAddr::from([198, 18, 0, 1])), None, "old claims are void");
 }
+
+#[test]
+fn at_rest_nodes_whose_clocks_agree_wake_only_on_the_same_beats() {
+    let start = origin();
+    let mut nodes = Vec::new();
+    for last in 1..=3 {
+        let delay = 17 * u64::from(last);
+        let now = start + Duration::from_millis(delay);
+        let mut gossip = Gossip::new(Config { boot: config(last).boot + delay, seed: delay, ..config(last) }, now);
+        gossip.handle(now, Input::Seeds((1..=3).map(addr).collect()));
+        nodes.push(gossip);
+    }
+
+    let mut wake_ups = BTreeSet::new();
+    let mut now = start + Duration::from_millis(60);
+    while now < start + Duration::from_secs(25) {
+        let mut datagrams = Vec::new();
+        for node in &mut nodes {
+            if node.next_deadline().is_some_and(|at| at <= now) {
+                node.handle_deadline(now);
+                wake_ups.insert((now - start).as_millis());
+            }
+            while let Some(output) = node.poll() {
+                if let Output::Send { to, bytes } = output {
+                    datagrams.push((node.me.addr, to, bytes));
+                }
+            }
+        }
+        if datagrams.is_empty() {
+            now = nodes.iter().filter_map(Gossip::next_deadline).min().unwrap();
+        }
+        for (from, to, bytes) in datagrams {
+            let node = nodes.iter_mut().find(|node| node.me.addr == to).unwrap();
+            node.handle(now, Input::Datagram { from, bytes: &bytes });
+        }
+    }
+
+    assert!(nodes.iter().all(|node| node.view().members.len() == 3));
+    let (on_beat, between): (Vec<u128>, Vec<u128>) = wake_ups.range(15_000..25_000).partition(|at| *at % 50 == 0);
+    assert_eq!(on_beat.len(), 200);
+    // Only rare tasks have times of their own.
+    assert!(between.len() <= 15, "{between:?}");
+}

@@ -108,13 +108,14 @@ impl KubernetesWriter {
         }
         let path = core::Service::url_path(&(), Some(&key.namespace));
         let what = || format!("the status of Service {key}");
-        self.patch_status(&path, &key.name, &patch).await.map_err(|error| error.of(what()))
+        // The API server applies this with less work than a JSON merge patch, for which it encodes and decodes the Service.
+        self.patch_status(&path, &key.name, &Patch::Strategic(patch)).await.map_err(|error| error.of(what()))
     }
 
     /// Writes the counters of a pool. A pool of a legacy configuration has no object, and is skipped.
     pub(crate) async fn write_pool(&self, key: &ObjectKey, status: IPAddressPoolStatus) -> Result<(), WriteError> {
         let path = IPAddressPool::url_path(&(), Some(&key.namespace));
-        let patch = json!({ "status": status });
+        let patch = Patch::Merge(json!({ "status": status }));
         tokio::time::sleep(POOL_STATUS_DELAY).await;
         match self.patch_status(&path, &key.name, &patch).await {
             Err(CallError { class: WriteErrorClass::Gone, .. }) => Ok(()),
@@ -122,11 +123,11 @@ impl KubernetesWriter {
         }
     }
 
-    async fn patch_status(&self, path: &str, name: &str, patch: &Value) -> Result<(), CallError> {
+    async fn patch_status(&self, path: &str, name: &str, patch: &Patch<Value>) -> Result<(), CallError> {
         let _in_flight = InFlightGuard::new(&self.in_flight);
         let params = PatchParams { field_manager: Some(self.identity.component.clone()), ..PatchParams::default() };
         let request = Request::new(path)
-            .patch_subresource("status", name, &params, &Patch::Merge(patch))
+            .patch_subresource("status", name, &params, patch)
             .map_err(|error| CallError::local(Box::new(error)))?;
         call_with_timeout(self.send(request.map(Body::from))).await
     }

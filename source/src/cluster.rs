@@ -7,6 +7,8 @@ use std::sync::Arc;
 
 use ferrolb_api::v1beta1::IPAddressPoolStatus;
 use ferrolb_config::{CopyOnWrite, Labels, ObjectRef, Problem, Resources, Scope};
+use imbl::OrdMap;
+use imbl::ordmap::DiffItem;
 use serde::{Deserialize, Serialize};
 
 use crate::calico::{Block, StatusRequest};
@@ -16,6 +18,31 @@ use crate::object::{Node, ObjectKey, Service};
 
 /// Objects by key. Copies share them, as a state of all objects is published after each change.
 pub type ByKey<T> = CopyOnWrite<BTreeMap<ObjectKey, Arc<T>>>;
+
+/// Endpoints by Service. They change all the time, so a changed copy still shares the rest of the map.
+pub type Endpoints = OrdMap<ObjectKey, Arc<Vec<Endpoint>>>;
+
+/// The endpoints of one Service in two states; `None`: it has no EndpointSlice.
+#[derive(Debug, Clone, Copy)]
+pub struct EndpointChange<'a> {
+    /// The Service.
+    pub service: &'a ObjectKey,
+    /// The earlier endpoints.
+    pub before: Option<&'a Arc<Vec<Endpoint>>>,
+    /// The later endpoints.
+    pub after: Option<&'a Arc<Vec<Endpoint>>>,
+}
+
+/// The Services whose endpoints differ. The time does not depend on the part that both states share.
+pub fn endpoint_changes<'a>(before: &'a Endpoints, after: &'a Endpoints) -> impl Iterator<Item = EndpointChange<'a>> {
+    before.diff(after).map(|item| match item {
+        DiffItem::Add(service, after) => EndpointChange { service, before: None, after: Some(after) },
+        DiffItem::Remove(service, before) => EndpointChange { service, before: Some(before), after: None },
+        DiffItem::Update { old: (service, before), new: (_, after) } => {
+            EndpointChange { service, before: Some(before), after: Some(after) }
+        }
+    })
+}
 
 /// Services, endpoints, nodes and configuration at one moment.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -27,7 +54,7 @@ pub struct Cluster {
     /// The addresses in the stored statuses of Services that are in no manifest any more; empty with an API server.
     pub vanished: BTreeMap<IpAddr, ObjectKey>,
     /// Endpoints by Service.
-    pub endpoints: ByKey<Vec<Endpoint>>,
+    pub endpoints: Endpoints,
     /// Nodes by name.
     pub nodes: BTreeMap<String, Arc<Node>>,
     /// The networks that nodes are in, by name of the node, as far as speakers have reported them. Only the controller uses them.
@@ -69,6 +96,15 @@ impl Cluster {
         !self.reading && self.problems.iter().all(|problem| problem.scope == Scope::Announcement)
     }
 
+    /// Whether this state differs from an earlier one only in the endpoints of Services that it does not have. A speaker reads only
+    /// LoadBalancers, but the EndpointSlices of all Services.
+    pub fn differs_only_in_unknown_services(&self, before: &Self) -> bool {
+        let mut changes = endpoint_changes(&before.endpoints, &self.endpoints).peekable();
+        changes.peek().is_some()
+            && changes.all(|change| !self.services.contains_key(change.service))
+            && Self { endpoints: before.endpoints.clone(), ..self.clone() } == *before
+    }
+
     /// Whether a Node has an address, which its pods in the host's network share.
     pub fn is_address_of(&self, node: &str, address: IpAddr) -> bool {
         self.nodes.get(node).is_some_and(|node| node.addresses().any(|own| own == address))
@@ -94,5 +130,26 @@ pub struct SkippedObject {
 impl fmt::Display for SkippedObject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} ({}): {}", self.object, self.place, self.reason)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_change_of_endpoints_without_a_service_is_one_of_unknown_services() {
+        let [known, unknown] = ["known", "unknown"].map(|name| ObjectKey::new("default", name));
+        let mut before = Cluster::default();
+        before.services.insert(known.clone(), Arc::default());
+        assert!(!before.differs_only_in_unknown_services(&before));
+
+        let mut after = before.clone();
+        after.endpoints.insert(unknown, Arc::default());
+        assert!(after.differs_only_in_unknown_services(&before) && before.differs_only_in_unknown_services(&after));
+        assert!(!Cluster { awaits_bgp: true, ..after.clone() }.differs_only_in_unknown_services(&before));
+
+        after.endpoints.insert(known, Arc::default());
+        assert!(!after.differs_only_in_unknown_services(&before));
     }
 }

@@ -40,7 +40,7 @@ mod status_objects;
 mod writer;
 
 pub use calico::{Block, CalicoNode, StatusRequest};
-pub use cluster::{ByKey, Cluster, SkippedObject};
+pub use cluster::{ByKey, Cluster, EndpointChange, Endpoints, SkippedObject, endpoint_changes};
 pub use component::Component;
 pub use configuration_state::{ConfigurationState, KernelSetting};
 pub use directory::open as open_directory;

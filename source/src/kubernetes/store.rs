@@ -10,7 +10,7 @@ use ferrolb_config::{Kind, KindOrigin, ObjectRef, Problem};
 use smallvec::SmallVec;
 
 use super::transform::{ConfigObject, Object};
-use crate::cluster::{ByKey, Cluster};
+use crate::cluster::{ByKey, Cluster, Endpoints};
 use crate::endpoint::{Endpoint, merge_endpoints};
 use crate::object::{ObjectKey, Service};
 
@@ -56,7 +56,7 @@ pub(super) struct Store {
     /// The Services. Kept outside their table, because they are many and are published without conversion.
     services: ByKey<Service>,
     /// Endpoints of all slices of each Service.
-    endpoints: ByKey<Vec<Endpoint>>,
+    endpoints: Endpoints,
     /// EndpointSlices of each Service, in order; usually one.
     slices: BTreeMap<ObjectKey, SmallVec<ObjectKey, 1>>,
     /// The last state without Services and endpoints, which change more often than all the rest; `None`: outdated.
@@ -72,7 +72,7 @@ impl Store {
             namespace: namespace.to_owned(),
             tables: kinds.iter().map(table).collect(),
             services: ByKey::default(),
-            endpoints: ByKey::default(),
+            endpoints: Endpoints::new(),
             slices: BTreeMap::new(),
             rest: None,
         }

@@ -19,12 +19,18 @@ pub type Echoes = BTreeMap<Echo, EchoResult>;
 /// its own EndpointSlices.
 pub(super) fn pods_of(cluster: &Cluster, node: &str, is_wanted: impl Fn(IpAddr) -> bool) -> Vec<IpAddr> {
     let mut pods = BTreeMap::new();
-    for (key, endpoints) in cluster.endpoints.iter() {
+    for (key, endpoints) in &cluster.endpoints {
+        if pods.len() == PODS {
+            break;
+        }
+        if pods.contains_key(&key.namespace) {
+            continue;
+        }
+
         let ready = endpoints.iter().filter(|it| it.usable && !it.terminating && it.node.as_deref() == Some(node));
-        for address in ready.filter_map(|endpoint| endpoint.address) {
-            if pods.len() < PODS && is_wanted(address) && !cluster.is_address_of(node, address) {
-                pods.entry(&key.namespace).or_insert(address);
-            }
+        let mut addresses = ready.filter_map(|endpoint| endpoint.address);
+        if let Some(address) = addresses.find(|it| is_wanted(*it) && !cluster.is_address_of(node, *it)) {
+            pods.insert(&key.namespace, address);
         }
     }
     pods.into_values().collect()

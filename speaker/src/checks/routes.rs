@@ -35,7 +35,7 @@ impl Routes {
         self.pod_cidrs = nodes.values().flat_map(|node| &node.pod_cidrs).copied().collect();
         self.node_addresses =
             nodes.iter().filter_map(|(name, node)| Some((name.clone(), node.addresses().next()?))).collect();
-        self.samples.choose(inputs);
+        self.samples.follow(inputs);
     }
 
     /// Follows the routes and the members' tunnel addresses.
@@ -121,7 +121,7 @@ impl Routes {
     /// The nodes whose tunnel addresses have no route. Their pods may answer, but they get no answer from the pods of this node.
     pub(super) fn without_way_back(&self, family: Scope) -> BTreeSet<&str> {
         let tunnels = self.samples.of(family).filter(|(sample, _)| sample.kind == SampleKind::TunnelAddress);
-        tunnels.filter(|(_, route)| *route == Route::Missing).map(|(sample, _)| &*sample.node).collect()
+        tunnels.filter(|(_, route)| **route == Route::Missing).map(|(sample, _)| &*sample.node).collect()
     }
 
     /// The pods that have no route although they should, by namespace.
@@ -134,7 +134,7 @@ impl Routes {
         inputs: RoundInputs<'_>,
     ) -> BTreeMap<Arc<str>, PodsByNode> {
         let mut found = BTreeMap::<_, PodsByNode>::new();
-        for &family in families.iter().filter(|_| !self.samples.unrouted.is_empty()) {
+        for &family in families.iter().filter(|_| self.samples.unrouted().next().is_some()) {
             let routed = self.to_pods(family);
             let of_others = routes_of_others(family, inputs.view);
             if routed.is_empty() && of_others.is_empty() {
@@ -142,15 +142,13 @@ impl Routes {
             }
             let is_neighbour = |name: &str| self.is_neighbour(name, inputs);
             let crosses_routers = routed.keys().any(|name| !is_neighbour(name));
+            let has_pod_cidrs = self.are_pod_cidrs(&of_others);
 
-            for (namespace, by_node) in &self.samples.unrouted {
-                for (name, pods) in by_node.iter().filter(|(name, _)| crosses_routers || is_neighbour(name.as_str())) {
-                    let pod_cidrs = inputs.cluster.nodes.get(name.as_str()).map_or_default(|node| &node.pod_cidrs[..]);
-                    let is_plausible = |pod: &IpAddr| {
-                        !self.are_pod_cidrs(&of_others) || pod_cidrs.iter().any(|network| network.contains(pod))
-                    };
-                    let pods = pods.iter().filter(|pod| family.contains(**pod) && is_plausible(pod));
-                    found.entry(Arc::clone(namespace)).or_default().entry(name.clone()).or_default().extend(pods);
+            for (namespace, name, pod) in self.samples.unrouted().filter(|(.., pod)| family.contains(*pod)) {
+                let pod_cidrs = inputs.cluster.nodes.get(name).map_or_default(|node| &node.pod_cidrs[..]);
+                let is_plausible = !has_pod_cidrs || pod_cidrs.iter().any(|network| network.contains(&pod));
+                if is_plausible && (crosses_routers || is_neighbour(name)) {
+                    found.entry(Arc::clone(namespace)).or_default().entry(name.into()).or_default().insert(pod);
                 }
             }
         }
@@ -200,7 +198,7 @@ impl Routes {
             // Publish two routes, so that each other node finds one that does not lead to its own pods.
             report.pod_routes.extend(routed.values().take(2));
             report.passes.insert(check);
-            for (sample, _) in samples.filter(|(sample, route)| is_endpoint(sample) && *route == Route::Missing) {
+            for (sample, _) in samples.filter(|(sample, route)| is_endpoint(sample) && **route == Route::Missing) {
                 if !routed.contains_key(&sample.node) {
                     report.unrouted_nodes.insert(Arc::clone(&sample.node));
                 }

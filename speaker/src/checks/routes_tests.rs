@@ -1,9 +1,14 @@
 //! Tests of the check of routes, on a kernel that is a function.
 
+use std::cell::Cell;
+
 use ferrolb_fib::links::Links;
 use ferrolb_fib::routes::MatchedRoute;
 use ferrolb_gossip::Identity;
 use ferrolb_source::{Cluster, Endpoint, Node, ObjectKey};
+use proptest::collection::vec;
+use proptest::option;
+use proptest::prelude::*;
 
 use super::*;
 
@@ -126,4 +131,94 @@ fn one_route_to_a_node_does_not_hide_that_another_is_missing() {
         "borrowed addresses"
     );
     assert_eq!(unrouted(&[], &pods), [""; 0], "the routers know the pods");
+}
+
+/// The pods of a Service, each with its node. The third octet of an address decides whether it has a route.
+type Pods = Vec<(u8, u8, u8)>;
+
+/// What the samples show: the routes to each node's pods, and the pods without one by namespace.
+fn shown(check: &Routes) -> (BTreeSet<(String, IpNet)>, Vec<String>) {
+    let routes = check.to_pods(Scope::family_of(address(0, 0))).into_iter();
+    let routes = routes.flat_map(|(node, prefixes)| prefixes.into_iter().map(|prefix| (node.to_owned(), prefix)));
+    let unrouted = check.samples.unrouted().map(|(namespace, node, pod)| format!("{namespace} {node} {pod}"));
+    let mut unrouted: Vec<_> = unrouted.collect();
+    unrouted.sort();
+    (routes.collect(), unrouted)
+}
+
+proptest! {
+    #[test]
+    fn samples_that_follow_changes_show_what_new_ones_would_and_need_few_lookups(
+        changes in vec((0..5_u8, option::of(vec((0..4_u8, 0..4_u8, 0..6_u8), 0..5))), 1..30),
+    ) {
+        let lookups = Cell::new(0);
+        let look_up = |to: IpAddr| {
+            lookups.set(lookups.get() + 1);
+            let IpAddr::V4(ip) = to else { return None };
+            let len = [0, 24, 30, 32][usize::from(ip.octets()[2])];
+            Some(MatchedRoute { prefix: IpNet::new_assert(to, len).trunc(), links: vec![2], has_gateway: true })
+        };
+        let (view, links) = (View::new(identity(0)), Links::default());
+        let mut cluster = Cluster::default();
+        for node in 0..3 {
+            let object = Node { internal_ips: vec![address(0, node)], ..Node::default() };
+            cluster.nodes.insert(node.to_string(), Arc::new(object));
+        }
+
+        let mut followed = Routes::default();
+        for (service, pods) in changes {
+            let key = ObjectKey::new((service % 2).to_string().as_str(), service.to_string().as_str());
+            let count = pods.as_ref().map_or(0, Pods::len);
+            let endpoint = |(node, block, host): (u8, u8, u8)| Endpoint {
+                node: Some(node.to_string().into()),
+                usable: true,
+                address: Some([10, 244, block, host].into()),
+                ..Endpoint::default()
+            };
+            match pods {
+                Some(pods) => cluster.endpoints.insert(key, Arc::new(pods.into_iter().map(endpoint).collect())),
+                None => cluster.endpoints.remove(&key),
+            };
+
+            let inputs =
+                RoundInputs { cluster: &cluster, links: &links, view: &view, look_up: &look_up, received_packets: &|_| None };
+            lookups.set(0);
+            followed.set_cluster(inputs);
+            prop_assert!(lookups.get() <= 2 * count, "one for a new sample, and one for its node");
+
+            let mut new = Routes::default();
+            new.set_cluster(inputs);
+            prop_assert_eq!(shown(&followed), shown(&new));
+        }
+    }
+}
+
+#[test]
+fn once_most_pods_without_a_route_have_gone_the_others_are_found() {
+    let mut cluster = Cluster::default();
+    cluster.nodes.insert("1".to_owned(), Arc::default());
+    let pod = |number: u32| Endpoint {
+        node: Some("1".into()),
+        usable: true,
+        address: Some(Ipv4Addr::from_bits(0x0a80_0000 + number).into()),
+        ..Endpoint::default()
+    };
+    for (name, pods) in [("a", 0..1_024), ("b", 2_000..2_010)] {
+        cluster.endpoints.insert(ObjectKey::new("default", name), Arc::new(pods.map(pod).collect()));
+    }
+
+    let (view, links) = (View::new(identity(0)), Links::default());
+    let mut check = Routes::default();
+    for expected in [1_024, 10] {
+        let received_packets = &|_| None;
+        check.set_cluster(RoundInputs {
+            cluster: &cluster,
+            links: &links,
+            view: &view,
+            look_up: &|_| None,
+            received_packets,
+        });
+        assert_eq!(check.samples.unrouted().count(), expected);
+        cluster.endpoints.remove(&ObjectKey::new("default", "a"));
+    }
 }

@@ -277,6 +277,11 @@ impl Node {
         }
         let timers = self.timers.get_or_insert_with(|| Timers::new(now));
         match input {
+            Input::Cluster(cluster) if cluster.differs_only_in_unknown_services(&self.snapshot.cluster) => {
+                // Only the checks and the avoidance of endpoints read those.
+                self.snapshot.cluster = cluster;
+                return;
+            }
             Input::Cluster(cluster) => {
                 timers.first_endpoints.follow(now, &self.snapshot.cluster, &cluster);
                 timers.new_services.follow(now, &self.snapshot, &cluster);

@@ -31,6 +31,27 @@ impl<K: Ord + Clone, V: Clone> MapDelta<K, V> {
         Self { set, gone }
     }
 
+    /// The delta that has these new values; `None`: the key is gone.
+    pub(super) fn of<'a>(changes: impl Iterator<Item = (&'a K, Option<&'a V>)>) -> Self
+    where
+        K: 'a,
+        V: 'a,
+    {
+        let mut delta = Self::default();
+        for (key, value) in changes {
+            match value {
+                Some(value) => drop(delta.set.insert(key.clone(), value.clone())),
+                None => drop(delta.gone.insert(key.clone())),
+            }
+        }
+        delta
+    }
+
+    /// The keys that are gone, and the new and changed entries.
+    pub(super) fn into_parts(self) -> (BTreeSet<K>, BTreeMap<K, V>) {
+        (self.gone, self.set)
+    }
+
     pub(super) fn apply(self, map: &mut BTreeMap<K, V>) {
         map.retain(|key, _| !self.gone.contains(key));
         map.extend(self.set);

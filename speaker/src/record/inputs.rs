@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ferrolb_config::{CopyOnWrite, Labels, Problem, Resources};
 use ferrolb_gossip::{BgpFamilies, Departure, Facts, Identity, LostMember, NodeName, View, WinningClaim};
-use ferrolb_source::{Block, Cluster, Endpoint, Node, ObjectKey, Service, SkippedObject};
+use ferrolb_source::{Block, Cluster, Endpoint, Node, ObjectKey, Service, SkippedObject, endpoint_changes};
 use serde::{Deserialize, Serialize};
 
 use super::delta::MapDelta;
@@ -176,7 +176,9 @@ impl ClusterDelta {
         Self {
             reading: changed(&before.reading, &after.reading),
             services: MapDelta::between(&before.services, &after.services, same),
-            endpoints: MapDelta::between(&before.endpoints, &after.endpoints, same),
+            endpoints: MapDelta::of(
+                endpoint_changes(&before.endpoints, &after.endpoints).map(|it| (it.service, it.after)),
+            ),
             nodes: MapDelta::between(&before.nodes, &after.nodes, same),
             namespaces: MapDelta::between(&before.namespaces, &after.namespaces, PartialEq::eq),
             namespace: changed(&before.namespace, &after.namespace),
@@ -192,7 +194,11 @@ impl ClusterDelta {
     pub(super) fn apply(self, before: Cluster) -> Cluster {
         let mut cluster = before;
         self.services.apply(&mut cluster.services);
-        self.endpoints.apply(&mut cluster.endpoints);
+        let (gone, set) = self.endpoints.into_parts();
+        for service in &gone {
+            cluster.endpoints.remove(service);
+        }
+        cluster.endpoints.extend(set);
         self.nodes.apply(&mut cluster.nodes);
         self.namespaces.apply(&mut cluster.namespaces);
         Cluster {

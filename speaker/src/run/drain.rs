@@ -92,7 +92,7 @@ impl Speaker {
         let staying: BTreeSet<IpAddr> = stays.map(|stay| stay.address).collect();
 
         let mut own_endpoints = BTreeMap::new();
-        for (key, endpoints) in snapshot.cluster.endpoints.iter() {
+        for (key, endpoints) in &snapshot.cluster.endpoints {
             let own = endpoints.iter().filter(|endpoint| endpoint.usable && endpoint.node.as_deref() == Some(me));
             let own: Vec<IpAddr> = own.filter_map(|endpoint| endpoint.address).collect();
             if !own.is_empty()

@@ -177,7 +177,7 @@ fn one_node_reports_a_service_that_the_configuration_lets_no_node_announce() {
     assert!(reported(&world).unwrap().starts_with("node-a: the node carries the label node.kubernetes.io/exclude"));
     world.options.ignore_exclude_label = true;
     assert_eq!(reported(&world), None);
-    world.cluster.endpoints = ferrolb_config::CopyOnWrite::default();
+    world.cluster.endpoints = ferrolb_source::Endpoints::new();
     assert_eq!(reported(&world), None, "without endpoints there is nothing to reach");
 }
 

@@ -35,7 +35,6 @@ pub use self::kernel::{NetlinkKernel, read_fib, read_return_gateways, remove_pre
 pub use self::link_attributes::{alias, received_packets, set_alias};
 pub use self::listing::{list_routes, list_rules};
 pub use self::local_route::LocalRoutes;
-pub use self::lookup::look_up_route;
 pub use self::neighbours::{neighbour_mac, secondary_macs};
 pub use self::redirects::{Redirect, Redirects};
 pub use self::sockets::{TcpSocket, other_sockets, tcp_listeners};

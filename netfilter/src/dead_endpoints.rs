@@ -42,7 +42,7 @@ pub const ARRIVED_CHAIN: &str = "arrived";
 /// The chain that counts the segments that are answered with a reset.
 pub const RESET_CHAIN: &str = "resets";
 /// Time after the last renewal for which the rules have an effect.
-pub const LEASE: Duration = Duration::from_secs(15);
+pub const LEASE: Duration = Duration::from_secs(25);
 
 /// The chain of each round, its number of copies, and the TTL of the last one. If four of five endpoints are dead, one choice in two
 /// million stands after these 64 copies.
@@ -54,7 +54,6 @@ const RATE_LIMIT: u32 = 100_000;
 const OWN_DROPPED_FOR: Duration = Duration::from_millis(3_500);
 /// Time in which that happens only once: until after the next SYN.
 const OWN_DROPPED_ONCE_IN: Duration = Duration::from_secs(10);
-const OWN_CONNECTIONS: u32 = 65_535;
 const CLIENT: &[Field] = &[Source, SourcePort];
 /// The next hops of the copies. They are never resolved, since the devices use no ARP.
 const IPV4_GATEWAY: IpAddr = IpAddr::V4(Ipv4Addr::new(169, 254, 77, 4));
@@ -182,7 +181,7 @@ impl Rules {
     fn drop_own(&self, table: &mut Table, family: Family) {
         table.sets.insert("silent", address_set(family, SetKind::Lease(LEASE), &self.silent));
         for name in ["seen", "dropped"] {
-            table.sets.insert(name, Set::new(CLIENT, SetKind::Dynamic(OWN_CONNECTIONS), []));
+            table.sets.insert(name, Set::new(CLIENT, SetKind::Dynamic, []));
         }
 
         table.rule("own", [jump("chosen")]);

@@ -6,6 +6,7 @@ mod comparison;
 mod conntrack;
 mod dry_run_socket;
 mod echo_socket;
+mod elements;
 mod expressions;
 mod features;
 mod messages;

@@ -7,6 +7,8 @@
 //!
 //! A packet that only tries the translation is dropped right after it, so that no firewall logs it.
 //!
+//! All packets of the node pay for each base chain. So a [brief](Detail::Brief) table only shows whether a packet has got through.
+//!
 //! The packet is sent without a source, and has its addresses in the payload. Only this table puts them into the header. So without the
 //! table, as after `nft flush ruleset`, the kernel discards the packet.
 
@@ -17,22 +19,23 @@ use crate::control_plane::Port;
 use crate::numbers::{DRY_RUN_END, DRY_RUN_START, DRY_RUN_TRANSLATED};
 use crate::probe::foreign_addresses;
 use crate::segment::{self, HEADER};
-use crate::statement::Field::{self, Addresses, Destination, InputInterface, Source, SourcePort};
+use crate::statement::Field::{self, Addresses, Destination, InputInterface, Source, SourcePort, Tag};
 use crate::statement::Statement::{self, SetFrom, Update};
-use crate::statement::{DROP, interface, is, octets};
+use crate::statement::{DROP, goto, interface, is, octets};
 use crate::table::{Family, Hook, Set, SetKind, Table};
 
 /// Name of the table.
 pub const TABLE: &str = "ferrolb-dry-run";
 
+/// The tag in the IP header of a dry run, which lets nearly all other packets leave a chain after one cheap comparison.
+const TAG: [u8; 2] = *b"fl";
 /// The first octets after a TCP header, by which a dry run is known.
 const MAGIC: [u8; 8] = *b"flbdryrn";
 const SIGNATURE: Field = Field::Transport { offset: HEADER as u32, len: 8 };
 
-/// The note of a packet at a stage: its key, its lifetime, and the number of notes.
+/// The note of a packet at a stage: its key and its lifetime.
 const NOTE: &[Field] = &[SourcePort, Destination];
 pub(crate) const NOTED_FOR: Duration = Duration::from_secs(1);
-const NOTES: u32 = 16_384;
 
 /// A point that a packet has reached, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -69,11 +72,20 @@ pub struct Trace {
     pub destination: IpAddr,
 }
 
+/// The stages that a table notes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Detail {
+    /// [`Stage::Arrived`] and the packet's last stage.
+    Brief,
+    /// All stages.
+    Full,
+}
+
 impl Stage {
     pub(crate) const ALL: [Self; 4] = [Self::Arrived, Self::Translated, Self::Routed, Self::Passed];
 
-    /// The name of the set with the notes.
-    pub(crate) const fn set(self) -> &'static str {
+    /// The name of the set with the notes, and of the chain that makes them.
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Arrived => "arrived",
             Self::Translated => "translated",
@@ -98,8 +110,8 @@ impl Packet {
             [MAGIC.into(), octets(self.source), octets(self.destination), vec![self.last_stage as u8, 0]].concat();
 
         let packet = match self.port {
-            Port::Tcp(port) => segment::syn(source, (nowhere, port).into(), &payload),
-            Port::Udp(port) => segment::datagram(source, (nowhere, port).into(), &payload),
+            Port::Tcp(port) => segment::syn(source, (nowhere, port).into(), TAG, &payload),
+            Port::Udp(port) => segment::datagram(source, (nowhere, port).into(), TAG, &payload),
         };
         [&mac[..], &mac, &family.select([0x08, 0x00], [0x86, 0xdd]), &packet].concat()
     }
@@ -112,48 +124,38 @@ pub fn client(family: Family) -> IpAddr {
 }
 
 /// The table for packets that arrive at the device `input`.
-pub fn table(family: Family, input: &str) -> Table {
+pub fn table(family: Family, input: &str, detail: Detail) -> Table {
     let mut table = Table::default();
-    for stage in Stage::ALL {
-        table.sets.insert(stage.set(), Set::new(NOTE, SetKind::Dynamic(NOTES), []));
-    }
-
-    let is_dry_run = is_dry_run(input);
     let addresses = Field::Transport { offset: u32::from(HEADER) + 8, len: 2 * family.address_len() };
-    let set_addresses = [is(Source, octets(unspecified(family))), SetFrom(Addresses, addresses)];
-    table.rule("arrival", [is_dry_run.clone(), set_addresses].concat());
-
-    for (chain, hook, priority, stage) in [
-        ("arrival", Hook::Prerouting, DRY_RUN_START, Stage::Arrived),
-        ("after-translation", Hook::Prerouting, DRY_RUN_END, Stage::Translated),
-        ("before-forward", Hook::Forward, DRY_RUN_START, Stage::Routed),
-        ("before-input", Hook::Input, DRY_RUN_START, Stage::Routed),
-        ("after-forward", Hook::Postrouting, DRY_RUN_END, Stage::Passed),
-        ("after-input", Hook::Input, DRY_RUN_END, Stage::Passed),
-    ] {
-        table.hook(chain, hook, priority);
-        table.rule(chain, [&is_dry_run[..], &[Update(NOTE, stage.set(), NOTED_FOR)]].concat());
-        // A rule of its own, since the other one ends if the set is full.
-        if stage == Stage::Passed {
-            table.rule(chain, [&is_dry_run[..], &[DROP]].concat());
-        }
+    table.rule(Stage::Arrived.name(), [is(Source, octets(unspecified(family))), SetFrom(Addresses, addresses)]);
+    for stage in Stage::ALL {
+        table.sets.insert(stage.name(), Set::new(NOTE, SetKind::Dynamic, []));
+        table.rule(stage.name(), [Update(NOTE, stage.name(), NOTED_FOR)]);
     }
-
+    // The drops are rules of their own, since a note ends its rule if the set is full.
     let last_stage = Field::Transport { offset: u32::from(HEADER) + 8 + 2 * family.address_len(), len: 1 };
-    let ends_early = [&is_dry_run[..], &[is(last_stage, [Stage::Translated as u8])]].concat();
-    table.hook("before-filters", Hook::Prerouting, DRY_RUN_TRANSLATED);
-    for statement in [Update(NOTE, Stage::Translated.set(), NOTED_FOR), DROP] {
-        table.rule("before-filters", [&ends_early[..], &[statement]].concat());
+    let ends_early = is(last_stage, [Stage::Translated as u8]);
+    table.rule(Stage::Translated.name(), [ends_early.clone(), DROP]);
+    table.rule(Stage::Passed.name(), [DROP]);
+
+    let is_dry_run = [is(Tag, TAG), is(InputInterface, interface(input)), is(SIGNATURE, MAGIC)];
+    let mut base_chain = |name, hook, priority, condition: &[Statement], stage: Stage| {
+        table.hook(name, hook, priority);
+        table.rule(name, [&is_dry_run[..], condition, &[goto(stage.name())]].concat());
+    };
+    base_chain("arrival", Hook::Prerouting, DRY_RUN_START, &[], Stage::Arrived);
+    base_chain("before-filters", Hook::Prerouting, DRY_RUN_TRANSLATED, &[ends_early], Stage::Translated);
+    base_chain("after-forward", Hook::Postrouting, DRY_RUN_END, &[], Stage::Passed);
+    base_chain("after-input", Hook::Input, DRY_RUN_END, &[], Stage::Passed);
+    if detail == Detail::Full {
+        base_chain("after-translation", Hook::Prerouting, DRY_RUN_END, &[], Stage::Translated);
+        base_chain("before-forward", Hook::Forward, DRY_RUN_START, &[], Stage::Routed);
+        base_chain("before-input", Hook::Input, DRY_RUN_START, &[], Stage::Routed);
     }
 
     table.hook("refusals", Hook::Output, DRY_RUN_START);
     table.rule("refusals", [is(Destination, octets(client(family))), DROP]);
     table
-}
-
-/// Matches the dry runs that arrive at the device `input`.
-fn is_dry_run(input: &str) -> [Statement; 2] {
-    [is(InputInterface, interface(input)), is(SIGNATURE, MAGIC)]
 }
 
 fn unspecified(family: Family) -> IpAddr {

@@ -17,6 +17,10 @@
 //! | [`Echo`](echo::Echo) | a request that tests the way to the pods of another node | RFC 792, RFC 4443 |
 //! | `driver::Nftables`, `driver::Conntrack` | the kernel's tables and connections, by netlink | `nfnetlink.h` |
 //!
+//! Every packet of the node passes the base chains. Each costs it about 30 ns, and half as much again for each rule that begins with a
+//! lookup, `meta`, `ct` or a mask. So a table has few base chains, and their rules begin with a comparison of at most four octets of a
+//! header where they can: `nft_do_chain` does that inline.
+//!
 //! Without the feature `driver` the crate does no I/O.
 
 pub mod change;

@@ -12,8 +12,8 @@ use ipnet::IpNet;
 use crate::numbers::AFTER_FIREWALL;
 use crate::statement::Field::{ConntrackStatus, Destination, InputInterface, OutputInterface};
 use crate::statement::Operator::Equal;
-use crate::statement::Statement::{In, NotIn};
-use crate::statement::{ACCEPT, DNAT, DROP, has_bit, interface, octets, prefix};
+use crate::statement::Statement::In;
+use crate::statement::{ACCEPT, DNAT, DROP, goto, has_bit, interface, octets, prefix};
 use crate::table::{Family, Hook, Set, SetKind, Table, Tables};
 
 /// Name of the table.
@@ -22,7 +22,9 @@ pub const TABLE: &str = "ferrolb-loops";
 const LEASE: Duration = Duration::from_secs(90);
 
 /// The tables that drop untranslated packets for `prefixes` on their way from one of the `uplinks` to another, or to the same.
-pub fn tables(prefixes: &[IpNet], uplinks: &BTreeSet<String>) -> Tables {
+///
+/// Only with `has_proxy` do they ask whether a packet is translated, since that turns on conntrack for the whole host.
+pub fn tables(prefixes: &[IpNet], uplinks: &BTreeSet<String>, has_proxy: bool) -> Tables {
     let mut tables = Tables::new();
     for family in Family::ALL {
         let of_family = prefixes.iter().filter(|prefix| Family::of(prefix.addr()) == family);
@@ -39,13 +41,16 @@ pub fn tables(prefixes: &[IpNet], uplinks: &BTreeSet<String>) -> Tables {
         table.sets.insert("uplinks", Set::new(&[InputInterface], SetKind::Lease(LEASE), names));
 
         table.hook("forward", Hook::Forward, AFTER_FIREWALL);
-        table.rule("forward", [has_bit(ConntrackStatus, DNAT), ACCEPT]);
-        table.rule("forward", [NotIn(&[InputInterface], "uplinks"), ACCEPT]);
-        table.rule("forward", [NotIn(&[OutputInterface], "uplinks"), ACCEPT]);
-        table.rule("forward", [In(&[Destination], "addresses"), DROP]);
+        table.rule("forward", [In(&[Destination], "addresses"), goto("announced")]);
         for aggregate in IpNet::aggregate(&aggregates) {
-            table.rule("forward", [prefix(Destination, Equal, aggregate), DROP]);
+            table.rule("forward", [prefix(Destination, Equal, aggregate), goto("announced")]);
         }
+
+        // An endpoint may be the address of another Service, or lie within an aggregate.
+        if has_proxy {
+            table.rule("announced", [has_bit(ConntrackStatus, DNAT), ACCEPT]);
+        }
+        table.rule("announced", [In(&[InputInterface], "uplinks"), In(&[OutputInterface], "uplinks"), DROP]);
         tables.insert(family, table);
     }
     tables

@@ -64,7 +64,7 @@ fn rules(family: Family, node: IpAddr, translation: Translation) -> Table {
     let is_request = is(ICMP_TYPE, [echo_request(family)]);
     let is_leased = In(&[Protocol], "lease");
     let mut table = Table::default();
-    table.rule("prerouting", [family.is_icmp(), is_request.clone(), In(&[Destination], "addresses"), goto("to-node")]);
+    table.rule("prerouting", [is_request.clone(), family.is_icmp(), In(&[Destination], "addresses"), goto("to-node")]);
 
     if translation == Translation::Dnat {
         table.hook("prerouting", Hook::NatPrerouting, AFTER_DNAT);
@@ -76,7 +76,7 @@ fn rules(family: Family, node: IpAddr, translation: Translation) -> Table {
     table.rule("to-node", [is_leased.clone(), Statement::Set(Destination, octets(node))]);
 
     table.hook("input", Hook::Input, AFTER_FIREWALL);
-    table.rule("input", [family.is_icmp(), is_request, In(&[OriginalDestination], "addresses"), goto("to-service")]);
+    table.rule("input", [is_request, family.is_icmp(), In(&[OriginalDestination], "addresses"), goto("to-service")]);
     let restore = Statement::SetFrom(Destination, OriginalDestination);
     table.rule("to-service", [is_leased, restore, Statement::Set(Ttl, vec![ACCEPTED_TTL])]);
     table

@@ -2,6 +2,7 @@
 //!
 //! - **Repair.** A table that another program has changed is replaced. If the kernel refuses a table, the last one that it has accepted
 //!   stays, and is repaired and renewed in its place.
+//! - **Renewal.** Each transaction restarts the listings of other programs. So all leases are renewed together, when the first one is due.
 //! - **Removal.** A table is removed only if it is desired to be empty, or when its [`Lifetime`] ends.
 
 use std::collections::BTreeMap;
@@ -15,14 +16,14 @@ use crate::table::{Family, SetKind, Table, Tables};
 const FAMILIES: [Family; 4] = [Family::Ipv4, Family::Ipv6, Family::Arp, Family::Netdev];
 /// Pause after a refusal.
 pub const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// Longest interval in which a lease is renewed. A short one is renewed three times in its duration.
+/// Longest interval in which a lease is renewed. A short one is renewed after two thirds of its duration.
 const RENEW_EVERY: Duration = Duration::from_secs(60);
 
 /// The nftables of a network namespace.
 #[expect(clippy::missing_errors_doc, reason = "every error is the kernel's")]
 pub trait Kernel {
-    /// Changes the tables of one name in one transaction: wholly or not at all.
-    fn commit(&mut self, name: &str, changes: &[(Family, Change<'_>)]) -> io::Result<()>;
+    /// Changes tables, each given by family and name, in one transaction: wholly or not at all.
+    fn commit(&mut self, changes: &[(Family, &str, Change<'_>)]) -> io::Result<()>;
 
     /// The number of rules in a table; 0 if it does not exist.
     fn rule_count(&mut self, family: Family, name: &str) -> io::Result<usize>;
@@ -112,9 +113,28 @@ impl Reconciler {
 
     /// Writes, repairs and renews what is due.
     pub fn step(&mut self, now: Instant, kernel: &mut impl Kernel) {
+        if self.entries.values().any(|entry| entry.is_leased() && entry.renew_at <= Some(now)) {
+            self.renew_all(now, kernel);
+        }
         for entry in self.entries.values_mut() {
             if entry.next_deadline().is_some_and(|at| at <= now) {
                 entry.reconcile(now, kernel);
+            }
+        }
+    }
+
+    /// Renews all leases. If the kernel refuses that, each name is renewed or repaired by itself when it is due.
+    fn renew_all(&mut self, now: Instant, kernel: &mut impl Kernel) {
+        let mut transaction = Vec::new();
+        for (name, entry) in self.entries.iter().filter(|(_, entry)| entry.is_leased()) {
+            for (&family, table) in entry.accepted.iter() {
+                transaction.extend(renewal(table).into_iter().map(|change| (family, name.as_str(), change)));
+            }
+        }
+
+        if kernel.commit(&transaction).is_ok() {
+            for entry in self.entries.values_mut().filter(|entry| entry.is_leased()) {
+                entry.renew_at = renewal_interval(&entry.accepted).map(|interval| now + interval);
             }
         }
     }
@@ -164,6 +184,11 @@ impl Reconciler {
 // === impl Entry ===
 
 impl Entry {
+    /// Whether the kernel has leases of this process in these tables.
+    const fn is_leased(&self) -> bool {
+        self.is_intact && self.renew_at.is_some()
+    }
+
     fn next_deadline(&self) -> Option<Instant> {
         self.write_at.into_iter().chain(self.renew_at).min()
     }
@@ -217,10 +242,10 @@ impl Entry {
                 None if kernel.rule_count(family, &self.desired.name)? > 0 => REMOVAL.into(),
                 None => continue,
             };
-            transaction.extend(changes.into_iter().map(|change| (family, change)));
+            transaction.extend(changes.into_iter().map(|change| (family, self.desired.name.as_str(), change)));
         }
 
-        if transaction.is_empty() { Ok(()) } else { kernel.commit(&self.desired.name, &transaction) }
+        if transaction.is_empty() { Ok(()) } else { kernel.commit(&transaction) }
     }
 
     fn is_in(&self, kernel: &mut impl Kernel) -> bool {
@@ -232,14 +257,14 @@ impl Entry {
     }
 }
 
-/// `None`: no lease has an element. Each transaction restarts the listings of other programs, so an idle table makes none.
+/// `None`: no lease has an element.
 fn renewal_interval(tables: &Tables) -> Option<Duration> {
     let mut shortest = None;
     for set in tables.values().flat_map(|table| table.sets.values()) {
         if let SetKind::Lease(lease) = set.kind
             && !set.elements.is_empty()
         {
-            shortest = Some(shortest.unwrap_or(RENEW_EVERY).min(lease / 3));
+            shortest = Some(shortest.unwrap_or(RENEW_EVERY).min(lease * 2 / 3));
         }
     }
     shortest

@@ -23,7 +23,6 @@ pub const TABLE: &str = "ferrolb-return-path";
 /// The note of a packet's link while the packet goes round a ring or is repeated: its key, its lifetime, and the number of notes.
 const NOTE: &[Field] = &[Source, Destination, ConntrackMark];
 const NOTED_FOR: Duration = Duration::from_millis(200);
-const NOTES: u32 = 65_535;
 pub(crate) const TAKE_NOTE: Statement = Update(NOTE, "notes", NOTED_FOR);
 
 /// The tables of the families that have a gateway. Each gateway comes with the name of its link, and its mark.
@@ -86,7 +85,7 @@ fn table(family: Family, links: &[(&str, u32)], mask: u32, pools: &[RangeInclusi
 
 /// Adds the set of notes, and a chain that gives a new connection the one of these marks that was noted for it.
 pub(crate) fn restore_notes(table: &mut Table, chain: &str, mask: u32, marks: impl Iterator<Item = u32>) {
-    table.sets.insert("notes", Set::new(NOTE, SetKind::Dynamic(NOTES), []));
+    table.sets.insert("notes", Set::new(NOTE, SetKind::Dynamic, []));
     for mark in marks {
         table.rule(chain, [SetBits(ConntrackMark, mask, mark), In(NOTE, "notes"), ACCEPT]);
     }

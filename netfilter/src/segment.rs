@@ -12,16 +12,17 @@ const DEFAULT_TTL: u8 = 64;
 
 /// An ACK whose sequence numbers are 0.
 pub(crate) fn ack(source: SocketAddr, destination: SocketAddr, ttl: u8, payload: &[u8]) -> Vec<u8> {
-    packet(source, destination, [ttl, TCP], &tcp_fields(ACK), payload)
+    packet(source, destination, [0, 0, ttl, TCP], &tcp_fields(ACK), payload)
 }
 
-pub(crate) fn syn(source: SocketAddr, destination: SocketAddr, payload: &[u8]) -> Vec<u8> {
-    packet(source, destination, [DEFAULT_TTL, TCP], &tcp_fields(SYN), payload)
+/// A SYN with this [`Tag`](crate::statement::Field::Tag).
+pub(crate) fn syn(source: SocketAddr, destination: SocketAddr, [high, low]: [u8; 2], payload: &[u8]) -> Vec<u8> {
+    packet(source, destination, [high, low, DEFAULT_TTL, TCP], &tcp_fields(SYN), payload)
 }
 
-/// A datagram that has zeros up to the position at which a segment has its `payload`.
-pub(crate) fn datagram(source: SocketAddr, destination: SocketAddr, payload: &[u8]) -> Vec<u8> {
-    packet(source, destination, [DEFAULT_TTL, UDP], &length(HEADER, payload), payload)
+/// A datagram with this tag. It has zeros up to the position at which a segment has its `payload`.
+pub(crate) fn datagram(source: SocketAddr, destination: SocketAddr, [high, low]: [u8; 2], payload: &[u8]) -> Vec<u8> {
+    packet(source, destination, [high, low, DEFAULT_TTL, UDP], &length(HEADER, payload), payload)
 }
 
 const fn tcp_fields(flags: u8) -> [u8; 12] {
@@ -36,7 +37,7 @@ fn length(headers: u8, payload: &[u8]) -> [u8; 2] {
 fn packet(
     source: SocketAddr,
     destination: SocketAddr,
-    [ttl, protocol]: [u8; 2],
+    [tag_high, tag_low, ttl, protocol]: [u8; 4],
     fields: &[u8],
     payload: &[u8],
 ) -> Vec<u8> {
@@ -49,10 +50,10 @@ fn packet(
     transport.extend(if sum == 0 && protocol == UDP { u16::MAX } else { sum }.to_be_bytes());
     transport.resize(HEADER.into(), 0);
 
-    let mut header = vec![0x60, 0, 0, 0, high, low, protocol, ttl];
+    let mut header = vec![0x60, 0, tag_high, tag_low, high, low, protocol, ttl];
     if source.is_ipv4() {
         let [high, low] = length(20 + HEADER, payload);
-        header = vec![0x45, 0, high, low, 0, 0, 0x40, 0, ttl, protocol];
+        header = vec![0x45, 0, high, low, tag_high, tag_low, 0x40, 0, ttl, protocol];
         header.extend(checksum(&[&[0, 0], &header[..], &addresses].concat(), 0).to_be_bytes());
     }
     [&header, &addresses, &transport, payload].concat()

@@ -58,8 +58,9 @@ pub enum SetKind {
     Timeout(Duration),
     /// The same, but the reconciler renews them while it runs.
     Lease(Duration),
-    /// Rules add elements, at most this number.
-    Dynamic(u32),
+    /// Rules add elements, at most 65,535. That is the limit of Linux for a set that states no size (`nft_dynset_init`); for a stated
+    /// size it would reserve a hash table.
+    Dynamic,
 }
 
 /// A list of rules.

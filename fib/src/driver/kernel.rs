@@ -94,7 +94,7 @@ impl NetlinkKernel {
     }
 
     /// Uses the socket for requests. After an error it may hold replies to earlier requests, so it is closed.
-    fn ask<T>(&mut self, request: impl FnOnce(&mut Netlink) -> io::Result<T>) -> io::Result<T> {
+    pub(super) fn ask<T>(&mut self, request: impl FnOnce(&mut Netlink) -> io::Result<T>) -> io::Result<T> {
         let mut netlink = if let Some(netlink) = self.netlink.take() {
             netlink
         } else {

@@ -7,21 +7,28 @@ use ipnet::IpNet;
 use rtnetlink::packet_route::RouteNetlinkMessage::{GetRoute, NewRoute};
 use rtnetlink::packet_route::route::{RouteAttribute, RouteFlags, RouteMessage, RouteType};
 
+use super::NetlinkKernel;
 use super::netlink::{Netlink, family_of};
 use crate::routes::MatchedRoute;
 
-/// The route that packets to an address take, if that is a unicast route.
-///
-/// # Errors
-/// The kernel does not answer.
-pub fn look_up_route(address: IpAddr) -> io::Result<Option<MatchedRoute>> {
+impl NetlinkKernel {
+    /// The route that packets to an address take, if that is a unicast route.
+    ///
+    /// # Errors
+    /// The kernel does not answer.
+    pub fn look_up_route(&mut self, address: IpAddr) -> io::Result<Option<MatchedRoute>> {
+        self.ask(|netlink| look_up(netlink, address))
+    }
+}
+
+fn look_up(netlink: &mut Netlink, address: IpAddr) -> io::Result<Option<MatchedRoute>> {
     let mut request = RouteMessage::default();
     request.header.address_family = family_of(address);
     request.header.destination_prefix_length = IpNet::from(address).prefix_len();
     request.header.flags = RouteFlags::FibMatch;
     request.attributes.push(RouteAttribute::Destination(address.into()));
 
-    let Some(NewRoute(route)) = Netlink::open()?.get(GetRoute(request))? else { return Ok(None) };
+    let Some(NewRoute(route)) = netlink.get(GetRoute(request))? else { return Ok(None) };
     if route.header.kind != RouteType::Unicast {
         return Ok(None);
     }

@@ -30,6 +30,8 @@ mod control_plane;
 #[cfg(test)]
 mod controller;
 #[cfg(test)]
+mod cost;
+#[cfg(test)]
 mod devices;
 #[cfg(test)]
 mod fabric;

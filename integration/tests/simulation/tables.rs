@@ -70,7 +70,7 @@ impl TableThread {
         }
 
         self.desired =
-            self.plan.0.tables(7946, node.links().all(), &["eth0".to_owned()].into(), || Translation::Stateless);
+            self.plan.0.tables(7946, node.links().all(), &["eth0".to_owned()].into(), true, || Translation::Stateless);
         if let Some(control_plane) = control_plane {
             let address = control_plane.addresses[0];
             let rules = Rules {

@@ -3,13 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use netlink_packet_netfilter::nftables::{
-    ChainAttribute, DataAttribute, ListAttribute, NfTablesMessage, RuleAttribute, SetElementAttribute, SetElementList,
-    TableAttribute, TableFlags,
-};
+use netlink_packet_core::Nla as _;
+use netlink_packet_netfilter::nftables::{ChainAttribute, NfTablesMessage, RuleAttribute, TableAttribute, TableFlags};
 
 use super::netlink::Netlink;
-use super::{expressions, messages};
+use super::{elements, expressions, messages};
+use crate::statement::Verdict;
 use crate::table::{Family, Set, SetKind, Table};
 
 const NF_ACCEPT: u32 = 1;
@@ -31,7 +30,7 @@ pub(super) fn has_table(netlink: &Netlink, family: Family, name: &str, table: &T
             _ => return Ok(false),
         }
     }
-    for (set_name, set) in table.sets.iter().filter(|(_, set)| !matches!(set.kind, SetKind::Dynamic(_))) {
+    for (set_name, set) in table.sets.iter().filter(|(_, set)| set.kind != SetKind::Dynamic) {
         if !has_elements(netlink, family, name, set_name, set)? {
             return Ok(false);
         }
@@ -57,27 +56,19 @@ fn has_rules(netlink: &Netlink, family: Family, name: &str, table: &Table) -> io
 }
 
 fn has_elements(netlink: &Netlink, family: Family, table: &str, name: &str, set: &Set) -> io::Result<bool> {
-    let request = NfTablesMessage::GetSetElement(messages::elements(table, name, Vec::new()));
     let mut found = BTreeSet::new();
-    for object in netlink.list(family.into(), request)? {
-        let NfTablesMessage::NewSetElement(message) = object else { continue };
-        for attribute in message.attributes {
-            let SetElementList::Elements(elements) = attribute else { continue };
-            for element in elements {
-                let Some(key) = written_key(set, &element) else { return Ok(false) };
-                found.insert(key);
-            }
-        }
-    }
-    Ok(found.len() == set.elements.len() || matches!(set.kind, SetKind::Timeout(_)))
+    let mut has_others = false;
+    elements::read(netlink, family, table, name, |element| match set.elements.get_key_value(element.key) {
+        Some((key, verdict)) if verdict.as_ref().map_or_default(encoded) == element.verdict => drop(found.insert(key)),
+        Some(_) | None => has_others = true,
+    })?;
+    Ok(!has_others && (found.len() == set.elements.len() || matches!(set.kind, SetKind::Timeout(_))))
 }
 
-/// The key of an element of the kernel, if `set` has that element with the same verdict.
-fn written_key<'a>(set: &'a Set, element: &ListAttribute<SetElementAttribute>) -> Option<&'a [u8]> {
-    let ListAttribute::Element(attributes) = element else { return None };
-    let Some(SetElementAttribute::Key(DataAttribute::Value(key))) = attributes.first() else { return None };
-    match set.elements.get_key_value(key)? {
-        (_, Some(verdict)) if !attributes.contains(&SetElementAttribute::Data(expressions::verdict(verdict))) => None,
-        (key, _) => Some(key),
-    }
+/// The attributes of a verdict.
+fn encoded(verdict: &Verdict) -> Vec<u8> {
+    let attribute = expressions::verdict(verdict);
+    let mut octets = vec![0; attribute.value_len()];
+    attribute.emit_value(&mut octets);
+    octets
 }

@@ -3,8 +3,8 @@
 use netlink_packet_core::{NLM_F_APPEND, NLM_F_CREATE};
 use netlink_packet_netfilter::nftables::{
     self as nft, ChainAttribute, ChainMessage, DataAttribute, HookNumber, InetHookNumber, ListAttribute,
-    NfTablesMessage, RuleAttribute, RuleMessage, SetAttribute, SetDescription, SetElementAttribute, SetElementList,
-    SetElementMessage, SetFlags, SetMessage, TableAttribute, TableMessage,
+    NfTablesMessage, RuleAttribute, RuleMessage, SetAttribute, SetElementAttribute, SetElementList, SetElementMessage,
+    SetFlags, SetMessage, TableAttribute, TableMessage,
 };
 
 use super::expressions;
@@ -15,6 +15,8 @@ use crate::table::{Family, Hook, Set, SetKind};
 
 /// Elements in one message, whose list must be shorter than 64 KiB.
 const ELEMENTS: usize = 200;
+/// Interval in which the kernel frees expired elements; its default is a second. Until then they match nothing, but count towards the limit.
+const GC_INTERVAL_MS: u32 = 5_000;
 const NFT_DATA_VERDICT: u32 = 0xffff_ff00;
 const NF_ARP_IN: u32 = 0;
 const NF_ARP_OUT: u32 = 1;
@@ -122,17 +124,21 @@ fn set(family: Family, table: &str, name: &str, set: &Set) -> SetMessage {
         attributes.push(SetAttribute::UserData([&[0, 4], &1_u32.to_ne_bytes()[..]].concat()));
     }
 
-    let (flags, detail) = match set.kind {
-        SetKind::Plain => return SetMessage { attributes },
-        SetKind::VerdictMap => (SetFlags::Map, SetAttribute::DataType(NFT_DATA_VERDICT)),
-        SetKind::Timeout(time) | SetKind::Lease(time) => {
-            (SetFlags::Timeout, SetAttribute::Timeout(expressions::milliseconds(time)))
+    match set.kind {
+        SetKind::Plain => {}
+        SetKind::VerdictMap => {
+            attributes.extend([SetAttribute::Flags(SetFlags::Map), SetAttribute::DataType(NFT_DATA_VERDICT)]);
         }
-        SetKind::Dynamic(size) => {
-            (SetFlags::Timeout | SetFlags::Eval, SetAttribute::Description(vec![SetDescription::Size(size)]))
-        }
-    };
-    attributes.extend([SetAttribute::Flags(flags), detail]);
+        SetKind::Timeout(time) | SetKind::Lease(time) => attributes.extend([
+            SetAttribute::Flags(SetFlags::Timeout),
+            SetAttribute::Timeout(expressions::milliseconds(time)),
+            SetAttribute::GarbageCollectionInterval(GC_INTERVAL_MS),
+        ]),
+        SetKind::Dynamic => attributes.extend([
+            SetAttribute::Flags(SetFlags::Timeout | SetFlags::Eval),
+            SetAttribute::GarbageCollectionInterval(GC_INTERVAL_MS),
+        ]),
+    }
     SetMessage { attributes }
 }
 

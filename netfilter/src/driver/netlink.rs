@@ -9,6 +9,8 @@ use netlink_packet_netfilter::{NetfilterHeader, NetfilterMessage, NetfilterMessa
 use netlink_sys::Socket;
 use nix::libc::NETLINK_NETFILTER;
 use nix::sys::socket::{setsockopt, sockopt};
+use rustix::buffer::spare_capacity;
+use rustix::net::{RecvFlags, recv};
 
 use crate::table::Family;
 
@@ -173,9 +175,8 @@ pub(super) fn is_overflow(error: &io::Error) -> bool {
 }
 
 fn datagram(socket: &Socket) -> io::Result<Vec<u8>> {
-    let mut datagram = vec![0; DATAGRAM];
-    let length = socket.recv(&mut datagram, 0)?;
-    datagram.truncate(length);
+    let mut datagram = Vec::with_capacity(DATAGRAM);
+    recv(socket, spare_capacity(&mut datagram), RecvFlags::empty())?;
     Ok(datagram)
 }
 
@@ -209,7 +210,7 @@ fn encode(octets: &mut Vec<u8>, message: NetfilterMessage, flags: u16) {
     message.header.flags = NLM_F_REQUEST | flags;
     message.finalize();
 
-    let mut encoded = vec![0; message.buffer_len()];
+    let mut encoded = vec![0; message.header.length as usize];
     message.serialize(&mut encoded);
     octets.extend(encoded);
 }

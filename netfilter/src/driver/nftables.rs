@@ -4,14 +4,12 @@
 //! nftables, Linux keeps 4 KiB for each rule and element until a transaction ends: gigabytes for one sync of kube-proxy.
 
 use std::io::{self, ErrorKind};
-use std::time::Duration;
 
 use netlink_packet_core::Nla as _;
 use netlink_packet_netfilter::nftables::{
     ExpressionAttribute, Expressions, GenAttribute, GenMessage, ListAttribute, NfTablesMessage, RuleAttribute,
     RuleMessage,
 };
-use tokio::time::{Interval, MissedTickBehavior};
 
 use super::netlink::{Batch, Netlink};
 use super::{comparison, messages};
@@ -20,8 +18,6 @@ use crate::reconciler::Kernel;
 use crate::table::{Family, Table};
 
 const NFTA_COUNTER_PACKETS: u16 = 2;
-/// Interval at which the generation is read. It also limits the rate of repairs.
-const POLL_INTERVAL: Duration = Duration::from_millis(400);
 
 /// The nftables of the network namespace of the calling thread. Sockets are opened when they are needed.
 #[derive(Debug, Default)]
@@ -33,7 +29,6 @@ pub struct Nftables {
 #[derive(Debug)]
 struct Writer {
     netlink: Netlink,
-    polls: Interval,
     /// The generation that the ruleset has if no other program has changed it since the last poll.
     generation: u32,
 }
@@ -62,17 +57,15 @@ impl Nftables {
         Ok(sum)
     }
 
-    /// Waits until another program has changed any table; for ever before the first transaction. May be cancelled.
-    pub async fn changed(&mut self) {
-        let Some(writer) = &mut self.writer else { return std::future::pending().await };
-        loop {
-            writer.polls.tick().await;
-            if let Ok(generation) = generation(&writer.netlink)
-                && std::mem::replace(&mut writer.generation, generation) != generation
-            {
-                return;
-            }
-        }
+    /// Whether this value has ever written a table.
+    pub const fn has_written(&self) -> bool {
+        self.writer.is_some()
+    }
+
+    /// Whether another program has changed any table since the last call, or since the first transaction.
+    pub fn has_changed(&mut self) -> bool {
+        let Some(writer) = &mut self.writer else { return false };
+        generation(&writer.netlink).is_ok_and(|now| std::mem::replace(&mut writer.generation, now) != now)
     }
 
     fn rules(&self, family: Family, name: &str, chain: Option<&str>) -> io::Result<Vec<RuleMessage>> {
@@ -91,16 +84,15 @@ impl Nftables {
     }
 }
 
-/// A transaction needs a runtime of tokio.
 impl Kernel for Nftables {
-    fn commit(&mut self, name: &str, changes: &[(Family, Change<'_>)]) -> io::Result<()> {
+    fn commit(&mut self, changes: &[(Family, &str, Change<'_>)]) -> io::Result<()> {
         let writer = match &mut self.writer {
             Some(writer) => writer,
             None => self.writer.insert(Writer::open()?),
         };
 
         let mut batch = Batch::new();
-        for (family, change) in changes {
+        for (family, name, change) in changes {
             messages::append(&mut batch, *family, name, change);
         }
         let before = generation(&writer.netlink)?;
@@ -128,9 +120,7 @@ impl Kernel for Nftables {
 impl Writer {
     fn open() -> io::Result<Self> {
         let netlink = Netlink::open()?;
-        let mut polls = tokio::time::interval(POLL_INTERVAL);
-        polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        Ok(Self { generation: generation(&netlink)?, netlink, polls })
+        Ok(Self { generation: generation(&netlink)?, netlink })
     }
 }
 

@@ -41,14 +41,11 @@ const DONT_FRAGMENT: u16 = 0x4000;
 /// TTL with which a packet arrives at a member that cannot return it. That member delays the reset in place of the first node.
 const AT_LAST_MEMBER: u8 = FINAL_TTL + 1;
 
-/// Number of connections whose reset can be delayed; more are reset at once.
-const DELAYED_CONNECTIONS: u32 = 65_535;
 /// Time in which the reset of a connection is delayed only once: longer than TCP's longest retransmission timeout of 120 s.
 const DELAYED_ONCE_IN: Duration = Duration::from_secs(150);
 
-/// Time for which the segment of a probe is noted, and the number of nodes whose segments can be.
+/// Time for which the segment of a probe is noted.
 const SEGMENT_NOTED: Duration = Duration::from_secs(1);
-const PROBED_NODES: u32 = 16_384;
 
 /// `NF_CT_STATE_UNTRACKED_BIT` and `ARPHRD_ETHER`.
 const UNTRACKED: u32 = 1 << 6;
@@ -282,7 +279,8 @@ impl Builder<'_> {
         self.rule("delay", [is(Protocol, [TCP]), In(CLIENT, "delayed"), DROP]);
         self.rule("delay", [ACCEPT]);
 
-        let clients = Set::new(CLIENT, SetKind::Dynamic(DELAYED_CONNECTIONS), []);
+        // The connections that do not fit are reset at once.
+        let clients = Set::new(CLIENT, SetKind::Dynamic, []);
         for name in ["seen-even", "seen-odd"] {
             self.table.sets.insert(name, Set { generation: self.rules.delay_generation, ..clients.clone() });
         }
@@ -316,7 +314,7 @@ impl Builder<'_> {
         self.rule("segment", [DROP]);
 
         for name in ["arrived", "returned"] {
-            self.table.sets.insert(name, Set::new(&[Source], SetKind::Dynamic(PROBED_NODES), []));
+            self.table.sets.insert(name, Set::new(&[Source], SetKind::Dynamic, []));
         }
     }
 
@@ -324,7 +322,7 @@ impl Builder<'_> {
     fn probe_answers(&mut self, local: IpAddr) {
         let has_signature = is(probe::SIGNATURE, probe::signature(self.rules.instance));
         let [is_request, is_reply] = [probe::echo_request(self.family), probe::echo_reply(self.family)].map(|kind| {
-            [self.family.is_icmp(), is(ICMP_TYPE, [kind]), has_signature.clone(), is(Destination, octets(local))]
+            [is(Destination, octets(local)), self.family.is_icmp(), is(ICMP_TYPE, [kind]), has_signature.clone()]
         });
         let is_from_link = [is(Ttl, [probe::TTL]), In(&[InputInterface], "uplinks")];
         self.rule("arrival", [&is_request[..], &is_from_link, &[goto("probe-request")]].concat());

@@ -155,3 +155,24 @@ fn a_table_ends_with_its_lifetime_also_after_its_values_are_gone() {
         assert_eq!(!host.kernel.get(NAME).is_empty(), stays, "{lifetime:?}");
     }
 }
+
+#[test]
+fn all_leases_are_renewed_in_one_transaction_a_minute_unless_one_table_is_broken() {
+    let mut host = Host::new();
+    for name in ["a", "b", NAME] {
+        let tables = Some(tables([1], false).into());
+        host.reconciler.set(host.now, Desired { name: name.to_owned(), lifetime: Lifetime::Process, tables });
+        host.run(Duration::from_secs(7));
+    }
+    let before = host.kernel.transactions;
+    host.run(Duration::from_secs(600));
+    assert_eq!(host.kernel.transactions - before, 10);
+
+    // The reconciler has not noticed this yet, so the common renewal fails.
+    host.kernel.tables.remove("a");
+    for _ in 0..200 {
+        host.run(Duration::from_secs(1));
+        assert_eq!([host.kernel.get("b"), host.kernel.get(NAME)], [tables([1], false), tables([1], false)]);
+    }
+    assert_eq!(host.kernel.get("a"), tables([1], false));
+}

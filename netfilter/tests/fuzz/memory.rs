@@ -16,6 +16,8 @@ pub(crate) struct MemoryTables {
     pub(crate) is_changed: bool,
     /// Every transaction is refused.
     pub(crate) refuses: bool,
+    /// The number of transactions that were accepted.
+    pub(crate) transactions: usize,
     /// The ends of the leases, by table and set.
     leases: BTreeMap<(String, Family, String), Instant>,
     now: Option<Instant>,
@@ -44,25 +46,26 @@ impl MemoryTables {
 }
 
 impl Kernel for MemoryTables {
-    fn commit(&mut self, name: &str, changes: &[(Family, Change<'_>)]) -> io::Result<()> {
+    fn commit(&mut self, changes: &[(Family, &str, Change<'_>)]) -> io::Result<()> {
         if self.refuses {
             return Err(ErrorKind::OutOfMemory.into());
         }
 
-        let mut tables = self.get(name);
-        for (family, change) in changes {
-            apply(&mut tables, *family, change).ok_or(ErrorKind::NotFound)?;
+        let mut tables = self.tables.clone();
+        for (family, name, change) in changes {
+            apply(tables.entry((*name).to_owned()).or_default(), *family, change).ok_or(ErrorKind::NotFound)?;
         }
-        for (family, change) in changes {
+        for (family, name, change) in changes {
             if let Change::AddElements(set, _) = change
                 && let Some(SetKind::Lease(lease)) =
-                    tables.get(family).and_then(|table| Some(table.sets.get(set)?.kind))
+                    tables.get(*name).and_then(|tables| Some(tables.get(family)?.sets.get(set)?.kind))
                 && let Some(now) = self.now
             {
-                self.leases.insert((name.to_owned(), *family, (*set).to_owned()), now + lease);
+                self.leases.insert(((*name).to_owned(), *family, (*set).to_owned()), now + lease);
             }
         }
-        self.tables.insert(name.to_owned(), tables);
+        self.tables = tables;
+        self.transactions += 1;
         Ok(())
     }
 

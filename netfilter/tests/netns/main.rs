@@ -56,9 +56,9 @@ fn sh(script: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// The sets and chains of a table, without their order.
+/// The sets and chains of a table, without their order. A set shows its limit only once a rule has referred to it.
 fn listed(table: &str) -> BTreeSet<String> {
-    let text = sh(&format!("nft --stateless list table {table} | sed '1d; $d'"));
+    let text = sh(&format!("nft --stateless list table {table} | sed '1d; $d; /size 65535/d'"));
     text.split("\n\n").map(|block| block.trim().to_owned()).collect()
 }
 
@@ -161,7 +161,7 @@ async fn each_change_of_another_program_is_undone_and_no_socket_listens_for_them
         "nft add table ip t '{ flags dormant; }'",
     ] {
         sh(change);
-        tokio::time::timeout(DEADLINE, nftables.changed()).await.expect(change);
+        assert!(nftables.is_damaged(), "{change}");
         nftables.write(tables(&rules())).unwrap();
         assert_eq!(listed("ip t"), before, "{change}");
     }

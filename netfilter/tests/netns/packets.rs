@@ -1,6 +1,7 @@
 //! Single packets through the rules of a node and of a member. The client is at the member's end of the cable.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::AsRawFd as _;
@@ -506,4 +507,25 @@ async fn no_packet_of_a_delayed_connection_passes_while_the_delay_is_granted_aga
         flood.join().unwrap();
         assert_eq!(Writer::new("proxy").packets("c").unwrap(), 0, "{uplink}, TTL {ttl}");
     }
+}
+
+#[tokio::test]
+async fn a_flood_of_addresses_fills_a_set_only_up_to_the_limit_of_the_kernel() {
+    let Some(mut network) = Network::new(Duplication::Dup) else { return };
+    network.node.write(delaying(119, 0).tables(Duplication::Dup, None)).unwrap();
+    // A set that states its size reserves memory for it. The kernel shows its own limit only once a rule adds to the set.
+    assert!(!sh("nft list set ip t seen-odd").contains("size"));
+
+    let [service, ..] = ADDRESSES[0];
+    let socket =
+        network.on_client(|| Socket::new(Domain::IPV4, Type::RAW, Some(nix::libc::IPPROTO_RAW.into())).unwrap());
+    for source in (0x0b00_0000..).map(std::net::Ipv4Addr::from_bits).take(100_000) {
+        let packet = ack((source, 2_000).into(), (ip(service), PORT).into());
+        socket.send_to(&packet, &SocketAddr::new(ip(service), 0).into()).unwrap();
+    }
+
+    // A dump may repeat elements while the kernel resizes the set.
+    let listed = sh("nft list set ip t delayed");
+    let elements = listed.split_whitespace().filter(|word| word.starts_with("11.")).collect::<BTreeSet<_>>().len();
+    assert!((30_000..=65_535).contains(&elements), "{elements}");
 }

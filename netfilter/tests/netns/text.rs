@@ -73,11 +73,17 @@ fn every_table(translation: Translation) -> [(&'static str, BTreeMap<Family, Tab
         ("ring_ingress", rules().ingress_table(None).map(|table| (Family::Netdev, table)).into_iter().collect()),
         ("control_plane", control_plane(translation)),
         ("dead_endpoints", dead_endpoints()),
-        ("dry_run", Family::ALL.map(|family| (family, dry_run::table(family, "ferrolb-in"))).into()),
+        (
+            "dry_run",
+            Family::ALL.map(|family| (family, dry_run::table(family, "ferrolb-in", dry_run::Detail::Full))).into(),
+        ),
         ("reset", reset::tables([Family::Ipv4])),
         ("masquerade", masquerade::tables(&networks[..2], &networks, &node)),
         ("node_address", node.tables()),
-        ("loops", loops::tables(&[ip("192.0.2.1").into(), networks[0], networks[1]], &["bond0".to_owned()].into())),
+        (
+            "loops",
+            loops::tables(&[ip("192.0.2.1").into(), networks[0], networks[1]], &["bond0".to_owned()].into(), true),
+        ),
         ("ping", ping::tables(&addresses, &[ip("fd00::1"), ip("10.0.0.1")], translation)),
         ("return_path", return_path::tables(&gateways.concat(), 0xf0, &pools)),
     ]

@@ -38,13 +38,8 @@ impl Writer {
         self.reconciler.verify(self.now, &mut self.kernel).is_empty()
     }
 
-    /// Waits until the reconciler finds the table damaged.
-    pub(crate) async fn changed(&mut self) {
-        loop {
-            self.kernel.changed().await;
-            if !self.is_intact() {
-                return;
-            }
-        }
+    /// Whether the reconciler finds the table damaged after a transaction of another program.
+    pub(crate) fn is_damaged(&mut self) -> bool {
+        self.kernel.has_changed() && !self.is_intact()
     }
 }

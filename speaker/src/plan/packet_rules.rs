@@ -90,15 +90,18 @@ impl TablePlan {
         }
     }
 
-    /// The tables of the installation with this gossip port. `uplinks` are the links to routers. `translation` asks the kernel, and is called
-    /// only if a table needs it.
+    /// The tables of the installation with this gossip port. `uplinks` are the links to routers. `has_proxy`: a proxy of Services uses
+    /// the host's conntrack. `translation` asks the kernel, and is called only if a table needs it.
     pub fn tables(
         &self,
         instance: u16,
         links: &Links,
         uplinks: &BTreeSet<String>,
+        has_proxy: bool,
         translation: impl Fn() -> Translation,
     ) -> Vec<Desired> {
+        // Without kube-proxy no packet has its mark, and the rules would only turn on conntrack.
+        let of_node = |source| if has_proxy { node_address(source, links).tables() } else { Tables::new() };
         vec![
             Desired {
                 name: table_name(ping::TABLE, instance),
@@ -108,7 +111,7 @@ impl TablePlan {
             Desired {
                 name: table_name(loops::TABLE, instance),
                 lifetime: Lifetime::Process,
-                tables: Some(Arc::new(loop_tables(&self.announced, links, uplinks))),
+                tables: Some(Arc::new(loop_tables(&self.announced, links, uplinks, has_proxy))),
             },
             Desired {
                 name: return_path::TABLE.to_owned(),
@@ -122,7 +125,7 @@ impl TablePlan {
                 } else {
                     Lifetime::Process
                 },
-                tables: self.preferred_source.as_ref().map(|source| Arc::new(node_address(source, links).tables())),
+                tables: self.preferred_source.as_ref().map(|source| Arc::new(of_node(source))),
             },
         ]
     }
@@ -155,13 +158,13 @@ fn ping_tables(plan: &Ping, links: &Links, translation: impl Fn() -> Translation
     ping::tables(&addresses, &own, translation())
 }
 
-fn loop_tables(announced: &BTreeSet<IpNet>, links: &Links, uplinks: &BTreeSet<String>) -> Tables {
+fn loop_tables(announced: &BTreeSet<IpNet>, links: &Links, uplinks: &BTreeSet<String>, has_proxy: bool) -> Tables {
     // A packet for an address on a link goes to no router, and an aggregate may cover other hosts there.
     let on_link: Vec<IpNet> =
         uplinks.iter().filter_map(|name| links.by_name(name)).flat_map(|link| link.on_link().into_keys()).collect();
     let is_routed = |prefix: &IpNet| !on_link.iter().any(|subnet| subnet.contains(prefix) || prefix.contains(subnet));
     let routed: Vec<IpNet> = announced.iter().copied().filter(is_routed).collect();
-    loops::tables(&routed, uplinks)
+    loops::tables(&routed, uplinks, has_proxy)
 }
 
 fn return_path_tables(path: &ReturnPath, links: &Links) -> Tables {

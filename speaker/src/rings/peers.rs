@@ -20,6 +20,8 @@ use crate::network::LocalNode;
 
 /// Time for a speaker that starts or rejoins to count its connections and publish their addresses.
 const FACTS_WITHIN: Duration = Duration::from_secs(20);
+/// The speakers that have started within this time stop being new together, since that changes all rings.
+const TOGETHER_WITHIN: Duration = Duration::from_secs(3);
 /// Time for which a Node that gossip does not know is probed in vain.
 const UNKNOWN_NODE_PROBES: Duration = Duration::from_secs(5);
 /// Time between the probes of two peers that take turns.
@@ -199,9 +201,13 @@ impl Peers {
             self.next_turn = now + TURN;
         }
 
+        let is_due = |peer: &Peer| matches!(peer.presence, Presence::Member(_, Some(until)) if until <= now);
+        let has_due_member = self.by_name.values().any(is_due);
+        is_changed |= has_due_member;
+
         for (name, peer) in &mut self.by_name {
-            if let Presence::Member(_, until) = &mut peer.presence {
-                is_changed |= until.take_if(|until| *until <= now).is_some();
+            if has_due_member && let Presence::Member(_, until) = &mut peer.presence {
+                until.take_if(|until| *until <= now + TOGETHER_WITHIN);
             }
 
             let takes_turns = peer.takes_turns();

@@ -2,32 +2,31 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ferrolb_fib::driver::{look_up_route, received_packets, route_to_veth};
+use ferrolb_fib::driver::{NetlinkKernel, received_packets};
 use ferrolb_fib::links::Links;
-use ferrolb_fib::routes::MatchedRoute;
 use ferrolb_gossip::{Handle, View};
-use ferrolb_netfilter::driver::{DryRunSocket, send_echo};
-use ferrolb_netfilter::dry_run::{Stage, TABLE, client, table};
-use ferrolb_netfilter::reconciler::{Desired, Lifetime};
-use ferrolb_netfilter::table::{Family, Tables};
+use ferrolb_netfilter::driver::send_echo;
+use ferrolb_netfilter::dry_run::Stage;
+use ferrolb_netfilter::table::Tables;
 use ferrolb_source::{Cluster, ObjectKey, Source};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::clock::{now, sleep_until};
-use super::data_plane::has_network_policies;
-use super::host::spawn_thread;
-use super::rings::failed;
+use super::clock::now;
+use super::data_plane::{self, has_network_policies};
+use super::dry_runner::DryRunner;
+use super::host::spawn_thread_with;
 use super::tables::TableThread;
-use super::veth_pair::{VethKeeper, VethPair, VethState};
+use super::ticker::{Ticker, last_beat};
+use super::veth_pair::{VethKeeper, VethState};
 use crate::checks::dry_run::targets::Targets;
 use crate::checks::{CheckReport, ROUND_INTERVAL, RoundInputs, Rounds};
 use crate::network::Obstacle;
-use crate::plan::{CheckMode, Options, table_name};
+use crate::plan::{CheckMode, Options};
 
 /// Longest time that the first plan waits for the first result.
 const FIRST_RESULT_WITHIN: Duration = Duration::from_secs(2);
@@ -49,6 +48,7 @@ pub(super) struct Handles {
     view: watch::Receiver<Arc<View>>,
     links: watch::Receiver<Arc<Links>>,
     pub(super) tables: TableThread,
+    routes: Mutex<NetlinkKernel>,
 }
 
 /// A handle of the thread.
@@ -69,8 +69,7 @@ struct Worker {
     rounds: Rounds,
     /// Whether Services are tried, and the other targets, as the rounds last got them.
     targets: Option<(bool, Targets)>,
-    /// The pair, with the families that have a table, and the socket.
-    open: Option<(VethPair, BTreeSet<Family>, DryRunSocket)>,
+    dry_runner: DryRunner,
     has_policies: bool,
 }
 
@@ -86,6 +85,7 @@ impl Handles {
             view: gossip.view.clone(),
             links: links.clone(),
             tables: tables.clone(),
+            routes: Mutex::default(),
         }
     }
 
@@ -102,7 +102,7 @@ impl Handles {
             cluster: &cluster,
             links: &links,
             view: &view,
-            look_up: &route,
+            look_up: &|address| self.routes.lock().look_up_route(address).ok()?,
             received_packets: &received_packets,
         })
     }
@@ -116,6 +116,7 @@ impl CheckThread {
         let awaited = watch::Sender::default();
         let is_on = options.checks != CheckMode::Off;
         let links = handles.links.clone();
+        let dry_runner = DryRunner::new(handles.view.borrow().me.addr.port(), handles.tables.clone());
         let worker = Worker {
             options,
             handles,
@@ -124,14 +125,17 @@ impl CheckThread {
             published: published.clone(),
             rounds: Rounds::default(),
             targets: None,
-            open: None,
+            dry_runner,
             has_policies: false,
         };
 
-        spawn_thread("checks", async move {
-            tokio::join!(veth.run(links), worker.run(known));
-            // The handle waits for the last sender, and the pair must be gone by then.
-            drop(published);
+        spawn_thread_with("checks", || {
+            let (veth_checks, rounds) = (Ticker::new(data_plane::INTERVAL)?, Ticker::new(ROUND_INTERVAL)?);
+            Ok(async move {
+                tokio::join!(veth.run(links, veth_checks), worker.run(known, rounds));
+                // The handle waits for the last sender, and the pair must be gone by then.
+                drop(published);
+            })
         })?;
         Ok(Self { inputs, awaited, report, is_on })
     }
@@ -160,9 +164,9 @@ impl CheckThread {
 }
 
 impl Worker {
-    async fn run(mut self, mut inputs: watch::Receiver<Option<CheckInputs>>) {
+    async fn run(mut self, mut inputs: watch::Receiver<Option<CheckInputs>>, rounds: Ticker) {
         if self.options.checks == CheckMode::Off {
-            self.write(Tables::new()).await.ok();
+            self.dry_runner.write(Tables::new()).await.ok();
             return;
         }
         self.veth.wait_for(|state| state.pair != Err(Obstacle::Starting)).await.ok();
@@ -176,39 +180,47 @@ impl Worker {
             self.follow_targets(&veth, &known.targets);
 
             let view = Arc::clone(&self.handles.view.borrow());
-            self.rounds.begin(now(), &view, known.lacks_api_server);
-            let obstacle = self.send_dry_runs(&veth).await.err().or_else(|| self.blindness());
+            self.rounds.begin(last_beat(), &view, known.lacks_api_server);
+            let obstacle = self.send_dry_runs(&veth).await.err().or_else(|| self.blindness(&veth));
             if self.published.borrow().is_none() && self.handles.cluster.borrow().nodes.len() > 1 {
                 // The first result depends on those of the other members.
                 tokio::time::timeout(ROUND_INTERVAL, self.handles.view.wait_for(|view| view.ready)).await.ok();
             }
 
-            let report = self.handles.read(|node| self.rounds.report(now(), node, veth.data_plane.clone(), obstacle));
+            let report =
+                self.handles.read(|node| self.rounds.report(last_beat(), node, veth.data_plane.clone(), obstacle));
             self.publish(report.clone());
 
             let mut echoes = JoinSet::new();
-            for echo in self.handles.read(|node| self.rounds.echoes(now(), node)) {
+            for echo in self.handles.read(|node| self.rounds.echoes(last_beat(), node)) {
                 let result = send_echo(echo, ROUND_INTERVAL);
                 echoes.spawn(async move { (echo, result.await) });
             }
+            rounds.start_at(last_beat() + ROUND_INTERVAL);
             tokio::select! {
                 _ = inputs.wait_for(|_| false) => return,
-                () = self.try_awaited_services(&veth, &known.targets, report) => {}
+                () = self.try_awaited_services(&rounds, &veth, &known.targets, report) => {}
             }
 
             let echoes = echoes.join_all().await.into_iter().collect();
-            self.handles.read(|node| self.rounds.handle_echoes(now(), node, &echoes));
+            self.handles.read(|node| self.rounds.handle_echoes(last_beat(), node, &echoes));
         }
     }
 
     /// Waits for the next round. Meanwhile it tries the awaited Services again and again, since their first clients wait too.
-    async fn try_awaited_services(&mut self, veth: &VethState, others: &Targets, mut report: CheckReport) {
-        let next_round = now() + ROUND_INTERVAL;
-        while now() < next_round {
+    async fn try_awaited_services(
+        &mut self,
+        rounds: &Ticker,
+        veth: &VethState,
+        others: &Targets,
+        mut report: CheckReport,
+    ) {
+        loop {
             let is_unserved = |awaited: &BTreeSet<ObjectKey>| !awaited.is_subset(&report.newly_translated);
-            let waiting = tokio::time::timeout_at(next_round.into(), self.awaited.wait_for(is_unserved));
-            if !matches!(waiting.await, Ok(Ok(_))) {
-                break;
+            tokio::select! {
+                biased;
+                () = rounds.tick() => return,
+                true = async { self.awaited.wait_for(is_unserved).await.is_ok() } => {}
             }
 
             let began = now();
@@ -220,9 +232,10 @@ impl Worker {
             self.publish(report.clone());
 
             let pause = AWAITED_PAUSE.max((now() - began) * PAUSE_RATIO);
-            sleep_until(Some(next_round.min(now() + pause))).await;
+            if tokio::time::timeout(pause, rounds.tick()).await.is_ok() {
+                return;
+            }
         }
-        sleep_until(Some(next_round)).await;
     }
 
     fn publish(&self, report: CheckReport) {
@@ -242,71 +255,30 @@ impl Worker {
             self.handles.cluster.mark_unchanged();
             self.handles.links.mark_unchanged();
             self.handles
-                .read(|node| self.rounds.set_targets(now(), &self.options, node, tries_services, others.clone()));
+                .read(|node| self.rounds.set_targets(last_beat(), &self.options, node, tries_services, others.clone()));
         }
     }
 
     /// Sends the packets of the dry runs that have begun.
     async fn send_dry_runs(&mut self, veth: &VethState) -> Result<(), Obstacle> {
-        self.open(veth.pair.clone()?).await?;
-        let Some((pair, families, socket)) = &mut self.open else { return Ok(()) };
+        let pair = veth.pair.as_ref().map_err(Obstacle::clone)?;
+        let families = self.rounds.families().clone();
+        self.dry_runner.prepare(pair, &families).await?;
 
         while let Some(packets) = self.rounds.batch(self.has_policies) {
-            let traces = socket.run(&packets).await.unwrap_or_else(|_| vec![None; packets.len()]);
-            let traces: Vec<_> = packets.into_iter().zip(traces).collect();
-            if traces.iter().any(|(packet, trace)| trace.is_some_and(|trace| trace.stage < packet.last_stage)) {
-                add_routes(pair, families);
-            }
+            let traces = self.dry_runner.run(pair, &families, packets).await?;
             if traces.iter().flat_map(|(_, trace)| trace).any(|it| matches!(it.stage, Stage::Arrived | Stage::Routed)) {
                 self.has_policies = self.has_policies || has_network_policies();
             }
 
-            self.rounds.handle(now(), &traces, self.has_policies);
+            self.rounds.handle(last_beat(), &traces, self.has_policies);
         }
         Ok(())
     }
 
-    fn blindness(&self) -> Option<Obstacle> {
-        let family = self.rounds.unseen_family()?;
-        let (pair, ..) = self.open.as_ref()?;
-        let family = family.select("IPv4", "IPv6");
-        let cause = format!("{family} is disabled on {}, or a filter there drops them", pair.input);
+    fn blindness(&self, veth: &VethState) -> Option<Obstacle> {
+        let family = self.rounds.unseen_family()?.select("IPv4", "IPv6");
+        let cause = format!("{family} is disabled on {}, or a filter there drops them", veth.pair.as_ref().ok()?.input);
         Some(Obstacle::Failed("see its own packets", cause))
     }
-
-    /// Writes the tables and routes, and opens the socket, unless they suit the pair and the targets.
-    async fn open(&mut self, pair: VethPair) -> Result<(), Obstacle> {
-        let families = self.rounds.families();
-        if self.open.as_ref().is_some_and(|(known, written, _)| *known == pair && written == families) {
-            return Ok(());
-        }
-
-        let tables = families.iter().map(|&family| (family, table(family, &pair.input))).collect();
-        self.write(tables).await.map_err(failed("write the table for dry runs"))?;
-        add_routes(&pair, families);
-
-        let socket = DryRunSocket::open(&pair.output, self.table_name()).map_err(failed("open a packet socket"))?;
-        self.open = Some((pair, families.clone(), socket));
-        Ok(())
-    }
-
-    async fn write(&self, tables: Tables) -> io::Result<()> {
-        let desired = Desired { name: self.table_name(), lifetime: Lifetime::Process, tables: Some(Arc::new(tables)) };
-        self.handles.tables.write(desired).await
-    }
-
-    fn table_name(&self) -> String {
-        table_name(TABLE, self.handles.view.borrow().me.addr.port())
-    }
-}
-
-fn add_routes(pair: &VethPair, families: &BTreeSet<Family>) {
-    for family in families {
-        // A device without IPv6 takes no such route, and no packet of that family either.
-        route_to_veth(client(*family), &pair.input).ok();
-    }
-}
-
-fn route(address: IpAddr) -> Option<MatchedRoute> {
-    look_up_route(address).ok()?
 }

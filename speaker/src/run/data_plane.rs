@@ -52,11 +52,17 @@ pub(super) fn follow(
     let mut data_plane = DataPlane { gossip, is_known: false, has_kube_proxy: false };
     spawn_thread("data-plane", async move {
         links.wait_for(|links| !links.is_empty()).await.ok();
-        while !published.is_closed() {
-            let links = Arc::clone(&links.borrow());
-            let found = data_plane.uses_conntrack(&links);
+        loop {
+            let current = Arc::clone(&links.borrow_and_update());
+            let found = data_plane.uses_conntrack(&current);
             published.send_if_modified(|before| std::mem::replace(before, found.clone()) != found);
             tokio::time::sleep(INTERVAL).await;
+
+            // Once kube-proxy is found, only another interface can change the result.
+            let awaits_kube_proxy = matches!(found, Err(Obstacle::UnknownDataPlane | Obstacle::Ebpf(_)));
+            if published.is_closed() || !awaits_kube_proxy && links.changed().await.is_err() {
+                return;
+            }
         }
     })?;
     Ok(state)
@@ -65,6 +71,15 @@ pub(super) fn follow(
 /// The obstacle to packet rules. Where they may be of no use, they do no harm.
 pub(super) fn permits_rules(data_plane: &Result<(), Obstacle>) -> Result<(), Obstacle> {
     if matches!(data_plane, Err(Obstacle::PerhapsEbpf(_))) { Ok(()) } else { data_plane.clone() }
+}
+
+/// Whether a proxy of Services has turned on the host's conntrack; `None`: that is not known yet.
+pub(super) const fn has_proxy(data_plane: &Result<(), Obstacle>) -> Option<bool> {
+    match data_plane {
+        Err(Obstacle::Starting) => None,
+        Err(Obstacle::Ebpf(_) | Obstacle::UnknownDataPlane) => Some(false),
+        Ok(()) | Err(_) => Some(true),
+    }
 }
 
 impl DataPlane {

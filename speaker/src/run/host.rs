@@ -1,6 +1,10 @@
 //! What the drivers share.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::fs::File;
 use std::io;
+use std::os::unix::fs::FileExt as _;
 use std::os::unix::net::UnixDatagram;
 use std::time::Duration;
 
@@ -12,16 +16,50 @@ use crate::faults::Sysctls;
 
 /// Runs a future on a thread of its own.
 pub(super) fn spawn_thread(name: &str, run: impl Future<Output = ()> + Send + 'static) -> io::Result<()> {
+    spawn_thread_with(name, || Ok(run))
+}
+
+/// The same for a future that `prepare` makes within the thread's runtime.
+pub(super) fn spawn_thread_with<F>(name: &str, prepare: impl FnOnce() -> io::Result<F>) -> io::Result<()>
+where
+    F: Future<Output = ()> + Send + 'static,
+{
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    std::thread::Builder::new().name(name.to_owned()).spawn(move || runtime.block_on(run)).map(drop)
+    let entered = runtime.enter();
+    let run = prepare();
+    drop(entered);
+    match run {
+        Ok(run) => std::thread::Builder::new().name(name.to_owned()).spawn(move || runtime.block_on(run)).map(drop),
+        Err(error) => {
+            // An ordinary drop would block within the caller's runtime.
+            runtime.shutdown_background();
+            Err(error)
+        }
+    }
 }
 
 pub(super) fn has_net_admin() -> bool {
     capabilities(None).is_ok_and(|sets| sets.effective.contains(CapabilitySet::NET_ADMIN))
 }
 
+/// Reads the sysctls of some interfaces. The files stay open for the thread's next call, since opening takes most of the time.
 pub(super) fn read_sysctls<'a>(interfaces: impl IntoIterator<Item = &'a str>) -> Sysctls {
-    Sysctls::read(interfaces, |path| std::fs::read_to_string(format!("/proc/sys/net/{path}")).ok())
+    thread_local!(static FILES: RefCell<BTreeMap<String, File>> = RefCell::default());
+
+    let before = RefCell::new(FILES.take());
+    Sysctls::read(interfaces, |path| {
+        // The file of an interface that was deleted or renamed cannot be read any more.
+        let known = before.borrow_mut().remove(path).and_then(read_value);
+        let (file, value) = known.or_else(|| read_value(File::open(format!("/proc/sys/net/{path}")).ok()?))?;
+        FILES.with_borrow_mut(|files| files.insert(path.to_owned(), file));
+        Some(value)
+    })
+}
+
+fn read_value(file: File) -> Option<(File, String)> {
+    let mut value = [0; 32];
+    let length = file.read_at(&mut value, 0).ok()?;
+    Some((file, String::from_utf8_lossy(value.get(..length)?).into_owned()))
 }
 
 /// The time since the host has booted.

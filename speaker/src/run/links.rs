@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ferrolb_config::PeerEndpoint;
-use ferrolb_fib::driver::{look_up_route, secondary_macs};
+use ferrolb_fib::driver::{NetlinkKernel, secondary_macs};
 use ferrolb_fib::links::Link;
 use ferrolb_fib::routes::Gateway;
 use ferrolb_l2::MacAddr;
@@ -34,7 +34,7 @@ impl Speaker {
         for peer in peers(self.node.snapshot()) {
             if let PeerEndpoint::Address(address) = peer
                 && self.node.links().all().iter().all(|link| !link.is_on_link(address))
-                && let Ok(Some(route)) = look_up_route(address)
+                && let Ok(Some(route)) = NetlinkKernel::default().look_up_route(address)
             {
                 links.extend(route.links);
             }

@@ -11,6 +11,7 @@ mod control_plane;
 mod daemon_set;
 mod data_plane;
 mod drain;
+mod dry_runner;
 mod endpoint;
 mod faults;
 mod felix;
@@ -39,6 +40,7 @@ mod stall;
 mod startup;
 mod status;
 mod tables;
+mod ticker;
 mod veth_pair;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -123,7 +125,7 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
     let data_plane = data_plane::follow(&args.options(), address.ip(), links.clone()).map_err(RunError::Thread)?;
     let settings = rings::Settings::new(args, data_plane.clone(), metrics.rings.clone());
     let routes = Routes::spawn(links.clone()).map_err(RunError::Thread)?;
-    let tables = TableThread::spawn(address.port()).map_err(RunError::Thread)?;
+    let tables = TableThread::spawn(address.port(), data_plane.clone()).map_err(RunError::Thread)?;
     let writers = rings::Writers::new(address.port(), tables.clone(), routes.tunnel.clone());
     let rings = RingThread::spawn(settings, writers).map_err(RunError::Thread)?;
     rings.load(args, address, first, excluded.clone(), links.clone()).await;

@@ -11,18 +11,20 @@ const PLACES: u32 = 4;
 pub(super) struct Registration {
     place: u32,
     _socket: UnixDatagram,
+    /// The socket that connects to those of the others.
+    probe: UnixDatagram,
 }
 
 impl Registration {
     /// `None`: all places are taken.
     pub(super) fn new() -> Option<Self> {
-        (0..PLACES)
-            .find_map(|place| Some(Self { place, _socket: UnixDatagram::bind_addr(&address(place).ok()?).ok()? }))
+        let bind = |place| Some((place, UnixDatagram::bind_addr(&address(place).ok()?).ok()?));
+        let (place, socket) = (0..PLACES).find_map(bind)?;
+        Some(Self { place, _socket: socket, probe: UnixDatagram::unbound().ok()? })
     }
 
     pub(super) fn others(&self) -> u32 {
-        let is_taken =
-            |place| address(place).and_then(|address| UnixDatagram::unbound()?.connect_addr(&address)).is_ok();
+        let is_taken = |place| address(place).and_then(|address| self.probe.connect_addr(&address)).is_ok();
         (0..PLACES).map(|place| u32::from(place != self.place && is_taken(place))).sum()
     }
 }

@@ -17,7 +17,6 @@ use ferrolb_source::Source;
 use jiff::Timestamp;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
-use tokio::time::{Interval, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -38,6 +37,7 @@ use super::rings::{RingInputs, RingThread};
 use super::routes::Routes;
 use super::stall;
 use super::tables::TableThread;
+use super::ticker::Ticker;
 use crate::admin::PendingRequest;
 use crate::checks::reachability::{Probe, ProbeResult};
 use crate::faults::{FaultList, awaited_compat};
@@ -136,7 +136,8 @@ pub(super) struct SocketReading {
 impl Speaker {
     /// Runs the main loop until `shutdown`.
     pub(super) async fn run(&mut self, shutdown: &CancellationToken) -> Result<(), RunError> {
-        let [mut ticks, mut trims] = [TICK_INTERVAL, TRIM_INTERVAL].map(interval);
+        let ticks = Ticker::new(TICK_INTERVAL).map_err(RunError::Thread)?;
+        let trims = Ticker::new(TRIM_INTERVAL).map_err(RunError::Thread)?;
         let seeds = self.args.seeds(&self.source.cluster.borrow(), self.address);
         self.set_seeds(seeds).await?;
         self.update_checks();
@@ -144,6 +145,8 @@ impl Speaker {
 
         let turns = stall::watch(&self.watchdog, &self.gossip, &self.l2, self.endpoint.is_some());
         self.begin().await?;
+        self.tick();
+        self.carry_out().await?;
         loop {
             turns.fetch_add(1, Ordering::Relaxed);
             self.set_avoidance();
@@ -203,8 +206,8 @@ impl Speaker {
                 }
                 Ok(()) = self.rings.state.changed() => self.observe_rings(),
                 reports = self.reports.unwritten() => self.node.observe(now(), Observation::Unwritten(reports)),
-                _ = ticks.tick() => self.tick(),
-                _ = trims.tick() => ferrolb_daemon::trim_memory(),
+                () = ticks.tick() => self.tick(),
+                () = trims.tick() => ferrolb_daemon::trim_memory(),
                 request = self.requests.recv() => {
                     let Some(request) = request else { return Ok(()) };
                     self.reply(request).await;
@@ -442,10 +445,4 @@ async fn next<T: Clone>(values: &mut Option<watch::Receiver<T>>) -> Option<T> {
     let values = values.as_mut()?;
     values.changed().await.ok()?;
     Some(values.borrow_and_update().clone())
-}
-
-fn interval(period: Duration) -> Interval {
-    let mut interval = tokio::time::interval(period);
-    interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    interval
 }

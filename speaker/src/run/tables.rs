@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use ferrolb_netfilter::driver::{Nftables, translation};
 use ferrolb_netfilter::reconciler::{Desired, Reconciler};
@@ -10,13 +11,17 @@ use ferrolb_netfilter::table::Family;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::clock::{now, sleep_until};
-use super::host::{has_net_admin, spawn_thread};
+use super::data_plane::{DataPlaneState, has_proxy};
+use super::host::{has_net_admin, spawn_thread_with};
 use super::ping;
+use super::ticker::Ticker;
 use crate::network::Network;
 use crate::plan::TablePlan;
 
 /// Requests that may wait for the thread. Each sender waits for its answer, and for a free place before that.
 const REQUESTS: usize = 4;
+/// Interval in which the thread looks for changes by other programs. It also limits the rate of repairs.
+const POLL_INTERVAL: Duration = Duration::from_millis(400);
 
 /// A handle of the thread.
 #[derive(Debug, Clone)]
@@ -38,6 +43,7 @@ enum Request {
 /// The state of the thread.
 struct Worker {
     instance: u16,
+    data_plane: DataPlaneState,
     plan: watch::Receiver<Arc<TablePlan>>,
     network: watch::Receiver<Arc<Network>>,
     requests: mpsc::Receiver<Request>,
@@ -70,7 +76,7 @@ impl ChainCounter {
 
 impl TableThread {
     /// Starts the thread of the installation with this gossip port.
-    pub(super) fn spawn(instance: u16) -> io::Result<Self> {
+    pub(super) fn spawn(instance: u16, data_plane: DataPlaneState) -> io::Result<Self> {
         let plan = watch::Sender::default();
         let network = watch::Sender::default();
         let (requests, requests_rx) = mpsc::channel(REQUESTS);
@@ -78,17 +84,21 @@ impl TableThread {
 
         let worker = Worker {
             instance,
+            data_plane,
             plan: plan.subscribe(),
             network: network.subscribe(),
             requests: requests_rx,
             refused: refused_tx,
         };
         let replies = ping::answer(plan.subscribe());
-        spawn_thread("tables", async {
-            tokio::select! {
-                () = worker.run() => {}
-                () = replies => {}
-            }
+        spawn_thread_with("tables", || {
+            let polls = Ticker::new(POLL_INTERVAL)?;
+            Ok(async {
+                tokio::select! {
+                    () = worker.run(polls) => {}
+                    () = replies => {}
+                }
+            })
         })?;
         Ok(Self { plan, network, requests, refused })
     }
@@ -130,7 +140,7 @@ impl TableThread {
 // === impl Worker ===
 
 impl Worker {
-    async fn run(mut self) {
+    async fn run(mut self, polls: Ticker) {
         let mut reconciler = Reconciler::default();
         let mut kernel = Nftables::default();
         let supported = OnceLock::new();
@@ -150,19 +160,22 @@ impl Worker {
                     None => return reconciler.end(now(), &[], &mut kernel),
                 },
                 Ok(()) = self.network.changed(), if has_plan => self.plan.mark_changed(),
+                Ok(()) = self.data_plane.changed(), if has_plan => self.plan.mark_changed(),
                 Ok(()) = self.plan.changed() => {
                     has_plan = true;
                     let plan = Arc::clone(&self.plan.borrow_and_update());
                     let network = Arc::clone(&self.network.borrow_and_update());
+                    let Some(has_proxy) = has_proxy(&self.data_plane.borrow_and_update()) else { continue };
                     if network.links.is_empty() {
                         continue;
                     }
+                    let uplinks = &network.uplinks.to_routers;
                     let translation = || *supported.get_or_init(translation);
-                    for desired in plan.tables(self.instance, &network.links, &network.uplinks.to_routers, translation) {
+                    for desired in plan.tables(self.instance, &network.links, uplinks, has_proxy, translation) {
                         reconciler.set(now(), desired);
                     }
                 }
-                () = kernel.changed() => for table in reconciler.verify(now(), &mut kernel) {
+                () = changed(&polls, &mut kernel) => for table in reconciler.verify(now(), &mut kernel) {
                     tracing::warn!("another program has changed the table {table}; restoring it");
                 },
                 () = sleep_until(deadline), if deadline.is_some() => {}
@@ -172,6 +185,19 @@ impl Worker {
             let refused = reconciler.errors().map(|(name, error)| (name.to_owned(), error.to_string()));
             self.refused.send_replace(refused.collect());
             drop(waiting);
+        }
+    }
+}
+
+/// Waits until another program has changed any table; for ever before the first transaction. May be cancelled.
+async fn changed(polls: &Ticker, kernel: &mut Nftables) {
+    if !kernel.has_written() {
+        return std::future::pending().await;
+    }
+    loop {
+        polls.tick().await;
+        if kernel.has_changed() {
+            return;
         }
     }
 }

@@ -10,9 +10,11 @@ use ferrolb_netfilter::driver::can_rewrite;
 use tokio::sync::watch;
 
 use super::args::SpeakerArgs;
-use super::data_plane::{DataPlaneState, INTERVAL, permits_rules};
+use super::clock::{now, sleep_until};
+use super::data_plane::{DataPlaneState, permits_rules};
 use super::host::has_net_admin;
 use super::rings::failed;
+use super::ticker::Ticker;
 use crate::network::Obstacle;
 use crate::plan::{CheckMode, DEFAULT_INSTANCE};
 
@@ -70,15 +72,15 @@ impl VethKeeper {
     }
 
     /// Runs until all receivers are gone, and removes the pair. Their rules go before the device that they send to.
-    pub(super) async fn run(self, links: watch::Receiver<Arc<Links>>) {
+    pub(super) async fn run(self, links: watch::Receiver<Arc<Links>>, checks: Ticker) {
         tokio::select! {
-        () = self.keep(links), if self.is_for_services || self.is_for_host => {}
+        () = self.keep(links, checks), if self.is_for_services || self.is_for_host => {}
         () = self.state.closed() => {}
         }
         remove_veth_pair(&self.names().0).ok();
     }
 
-    async fn keep(&self, mut changes: watch::Receiver<Arc<Links>>) {
+    async fn keep(&self, mut changes: watch::Receiver<Arc<Links>>, checks: Ticker) {
         changes.wait_for(|links| !links.is_empty()).await.ok();
         self.data_plane.clone().wait_for(|found| *found != Err(Obstacle::Starting)).await.ok();
         loop {
@@ -93,8 +95,14 @@ impl VethKeeper {
             let state = VethState { pair, data_plane };
             self.state.send_if_modified(|before| std::mem::replace(before, state.clone()) != state);
 
-            tokio::time::sleep(if matches!(state.pair, Err(Obstacle::Failed(..))) { RETRY_AFTER } else { PAUSE }).await;
-            tokio::time::timeout(INTERVAL, changes.changed()).await.ok();
+            if matches!(state.pair, Err(Obstacle::Failed(..))) {
+                tokio::time::sleep(RETRY_AFTER).await;
+            }
+            let earliest = now() + PAUSE;
+            tokio::select! {
+                _ = changes.changed() => sleep_until(Some(earliest)).await,
+                () = checks.tick() => {}
+            }
         }
     }
 

@@ -48,6 +48,8 @@ fn services_answer_in_layer_2_and_by_bgp_after_a_drain_and_a_crash() {
     let [survivor, owner] = drain_under_traffic(&lab);
     let rules = sh(&lab, owner, "nft list table ip ferrolb-rings");
     assert!(rules.contains("dup to"), "{rules}");
+    let delayed = sh(&lab, owner, "nft list set ip ferrolb-rings delayed");
+    assert!(delayed.contains("size 65535"), "the kernel has given the set no limit: {delayed}");
     lab.undrain(survivor).unwrap();
 
     lab.endpoints_on(&[survivor]).unwrap();

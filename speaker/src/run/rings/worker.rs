@@ -3,7 +3,9 @@
 use std::convert::Infallible;
 use std::future::pending;
 use std::net::IpAddr;
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use ferrolb_fib::driver::neighbour_mac;
@@ -176,7 +178,13 @@ impl Worker {
             let deadline = rings.next_deadline();
             tokio::select! {
                 biased;
-                (next_hop, answer) = kernel.probes.receive() => self.answered(&mut rings, next_hop, answer),
+                (next_hop, answer) = kernel.probes.receive() => {
+                    self.answered(&mut rings, next_hop, answer);
+                    // Each answer may change all rings, so those that wait share one transaction.
+                    while let Poll::Ready((next_hop, answer)) = poll_once(kernel.probes.receive()) {
+                        self.answered(&mut rings, next_hop, answer);
+                    }
+                }
                 () = sleep_until(deadline), if deadline.is_some() => rings.handle_deadline(now()),
                 () = sleep_until(Some(next_check)) => {
                     self.suits_rings(&rings.spec().local)?;
@@ -252,4 +260,8 @@ impl Worker {
         self.settings.metrics.set(state.as_deref().ok());
         self.state.send_modify(|published| *published = state);
     }
+}
+
+fn poll_once<T>(future: impl Future<Output = T>) -> Poll<T> {
+    pin!(future).poll(&mut Context::from_waker(Waker::noop()))
 }

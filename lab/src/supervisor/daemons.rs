@@ -21,6 +21,10 @@ const NO_PORTS: &[&str] = &["--port", "0", "--health-probe-port", "0"];
 /// The gossip key of every lab: base64 of the bytes 0 to 31. Only the lab's own nodes reach its network.
 const GOSSIP_KEY: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
 
+/// Number of nodes above which the speakers have a lower priority. Otherwise they would starve the controller, and the one process that does
+/// the work of all their kube-proxies.
+const MANY_NODES: usize = 16;
+
 /// Source of objects for the daemons.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Origin {
@@ -89,6 +93,7 @@ pub(super) fn daemons(
         place: host.name.clone(),
         command: in_image(lab, &binaries.controller, &[&refs(&for_controller), NO_PORTS].concat()),
     });
+    let nice = if layout.nodes().count() > MANY_NODES { words(Path::new("nice"), &["-n15"]) } else { Vec::new() };
     let speaker = |node: &Host| {
         let (key_file, socket, gossip_port) = (key_file(&node.name), admin_socket(&node.name), GOSSIP_PORT.to_string());
         let (key_file, socket) = (key_file.to_string_lossy(), socket.to_string_lossy());
@@ -106,14 +111,11 @@ pub(super) fn daemons(
         ];
         let profile: Vec<&str> = profile.map(|name| ["--gossip-profile", name]).into_iter().flatten().collect();
         let more: Vec<String> = more.iter().map(|flag| flag.replace("{node}", &node.name)).collect();
+        let arguments = [&refs(&for_speaker), own, NO_PORTS, &profile, &refs(&more)].concat();
         Spec {
             name: speaker_name(&node.name),
             place: node.name.clone(),
-            command: in_image(
-                lab,
-                &binaries.speaker,
-                &[&refs(&for_speaker), own, NO_PORTS, &profile, &refs(&more)].concat(),
-            ),
+            command: [nice.clone(), in_image(lab, &binaries.speaker, &arguments)].concat(),
         }
     };
     controller.into_iter().chain(layout.nodes().map(speaker)).collect()

@@ -87,6 +87,12 @@ impl Objects {
     }
 }
 
+/// Whether a path under `folder` may hold Services or endpoints. The other statuses are those of pools and speakers.
+pub(super) fn is_read(folder: &Path, path: &Path) -> bool {
+    let Ok(status) = path.strip_prefix(folder.join("status")) else { return true };
+    status.as_os_str().is_empty() || status.starts_with("services")
+}
+
 /// The manifests under `folder`, in order of their names, those with status last.
 fn files(folder: &Path) -> io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
@@ -97,7 +103,7 @@ fn files(folder: &Path) -> io::Result<Vec<PathBuf>> {
             Err(error) if next == folder => return Err(error),
             Err(_gone) => continue,
         };
-        for path in entries.flatten().map(|entry| entry.path()) {
+        for path in entries.flatten().map(|entry| entry.path()).filter(|path| is_read(folder, path)) {
             if path.is_dir() {
                 folders.push(path);
             } else if yaml::is_named(&path) {

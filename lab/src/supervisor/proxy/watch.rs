@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use super::objects::Objects;
+use super::objects::{Objects, is_read};
 use crate::error::{Error, system};
 
 /// Source of Services and endpoints.
@@ -69,9 +69,11 @@ impl SourceWatch {
 }
 
 fn watch_folder(folder: &Path, changed: mpsc::Sender<()>) -> notify::Result<RecommendedWatcher> {
+    let root = folder.to_owned();
+    let is_other = move |event: &notify::Event| event.paths.last().is_some_and(|path| !is_read(&root, path));
     let mut watcher = RecommendedWatcher::new(
         move |event: notify::Result<notify::Event>| {
-            if event.is_ok_and(|event| !changes_something(event.kind)) {
+            if event.is_ok_and(|event| !changes_something(event.kind) || is_other(&event)) {
                 return;
             }
             // Full: the signal is pending already.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Output, Stdio};
+use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -428,6 +428,12 @@ impl Cluster {
     /// [`Error::TimedOut`] naming `what` after two minutes.
     pub fn wait_for<T>(&self, what: &str, mut condition: impl FnMut(&Self) -> Option<T>) -> Result<T, Error> {
         clock::eventually(what, WAIT_DEADLINE, || condition(self))
+    }
+
+    /// The command that runs kubectl as administrator.
+    pub(crate) fn kubectl_command(&self, arguments: &[&str]) -> Result<Command, Error> {
+        let line: Vec<&str> = self.kubectl.iter().map(String::as_str).chain(arguments.iter().copied()).collect();
+        self.lab.command(SWITCH, &line)
     }
 
     fn run(&self, begin: &[String], arguments: &[&str], stdin: &str) -> Result<Output, Error> {

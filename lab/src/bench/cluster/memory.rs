@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use super::cost::memory_of_tables;
 use super::installation::Product;
 use crate::bench::memory::everything_is_announced;
 use crate::clock;
@@ -17,14 +18,21 @@ use crate::usage::{self, Usage};
 /// Namespace of the Services. It has no pods, which would get environment variables for each Service.
 const NAMESPACE: &str = "many";
 /// kube-proxy ignores objects with this label. Its rules for thousands of Services would occupy a small machine.
-const OTHER_PROXY: &str = "service.kubernetes.io/service-proxy-name";
+pub(super) const OTHER_PROXY: &str = "service.kubernetes.io/service-proxy-name";
 /// Time from the last announcement to the measurement.
 const REST: Duration = Duration::from_secs(15);
 
 /// Measures each product with one Service and with `count` Services, and prints the table. The last product stays installed.
 pub(super) fn measure(report: &mut Report, cluster: &Cluster, products: &[Product], count: usize) -> Result<(), Error> {
-    let mut table =
-        Table::new(["Load balancer", "Services", "Speaker", "Speaker's peak", "Controller", "Controller's peak"]);
+    let mut table = Table::new([
+        "Load balancer",
+        "Services",
+        "Speaker",
+        "Speaker's peak",
+        "Its tables",
+        "Controller",
+        "Controller's peak",
+    ]);
     cluster.kubectl(&["delete", "services", "--field-selector=spec.type=LoadBalancer"])?;
     cluster.kubectl(&["create", "namespace", NAMESPACE])?;
 
@@ -51,6 +59,7 @@ pub(super) fn measure(report: &mut Report, cluster: &Cluster, products: &[Produc
                 &grouped(services),
                 &mebibytes(speaker.resident),
                 &mebibytes(speaker.peak),
+                &mebibytes(memory_of_tables(cluster.lab())?),
                 &mebibytes(controller.resident),
                 &mebibytes(controller.peak),
             ]);

@@ -2,6 +2,7 @@
 //! programs cost there without and with many Services. MetalLB can follow ferrolb on the same cluster.
 
 mod connections;
+mod cost;
 mod crashes;
 mod failures;
 mod installation;
@@ -54,6 +55,8 @@ enum ClusterPart {
     Connections,
     /// Memory with one Service, and with many Services that kube-proxy ignores.
     Memory,
+    /// What a node pays for its speaker: processor time, memory, packets and transactions.
+    Cost,
     /// Controllers and speakers are replaced.
     Updates,
     /// Memory and processor time with one Service, and with many.
@@ -66,7 +69,7 @@ pub(crate) struct ClusterBench {
     /// Measurements to run.
     #[arg(long, value_enum, value_delimiter = ',', default_value = "crashes,node-failures,updates,services")]
     parts: Vec<ClusterPart>,
-    /// Also measure MetalLB, in the parts failures, crashes, connections and memory.
+    /// Also measure MetalLB, in the parts failures, crashes, connections, memory and cost.
     #[arg(long)]
     metallb: bool,
     /// Number of worker nodes. Crashes need at least three.
@@ -87,6 +90,9 @@ pub(crate) struct ClusterBench {
     /// Number of Services.
     #[arg(long, default_value_t = 1_000, value_parser = RangedU64ValueParser::<usize>::new().range(1..=20_000))]
     services: usize,
+    /// Number of Services of other types in the part cost, each with ten endpoints.
+    #[arg(long, default_value_t = 5_000, value_parser = RangedU64ValueParser::<usize>::new().range(1..=50_000))]
+    unrelated: usize,
     #[command(flatten)]
     failure_options: FailureOptions,
 }
@@ -110,13 +116,20 @@ pub(crate) fn cluster(options: &ClusterBench) -> Result<bool, Error> {
 
     let mut costs = Costs::default();
     let mut kept = true;
-    if options.parts.iter().any(|part| *part != ClusterPart::Memory) {
+    if options.parts.iter().any(|part| !matches!(part, ClusterPart::Memory | ClusterPart::Cost)) {
         kept &= with_traffic(&mut report, &cluster, products, options, &mut costs)?;
     }
     if options.parts.contains(&ClusterPart::Memory) {
         memory::measure(&mut report, &cluster, products, options.services)?;
     }
+    let mut node_costs = Vec::new();
+    if options.parts.contains(&ClusterPart::Cost) {
+        node_costs = cost::measure(&mut report, &cluster, products, options.unrelated)?;
+    }
     cluster.down()?;
+    if !node_costs.is_empty() {
+        kept &= cost::finish(&mut report, &node_costs)?;
+    }
 
     if options.parts.contains(&ClusterPart::Failures) && options.failure_options.needs_flannel() {
         let cluster = Cluster::up(&Options { flannel: true, ..setup })?;

@@ -30,6 +30,7 @@ pub(super) const PARTS: &[Part] = &[
         command: "lab cluster bench --metallb --parts memory --nodes 1 --services 1000",
         tables: &["memory"],
     },
+    Part { name: "cost", command: "lab cluster bench --metallb --parts cost", tables: &["cost"] },
     Part {
         name: "dead-pods",
         command: "lab cluster bench --parts dead-pods,node-failures --crashes 5 --failures 2",

@@ -86,4 +86,10 @@ fn a_forwarded_packet_passes_six_chains_until_a_dry_run_is_dropped() {
         "nft 'table ip wall { chain c { type filter hook prerouting priority 0; iifname ferrolb-in drop; }; }'",
     );
     has_chains(8);
+
+    shell(&lab, "node-1", "ip link add cilium_host type bridge");
+    let is_gone = |lab: &Lab| (!shell(lab, "node-1", "nft list tables").contains("ferrolb-dry-run")).then_some(());
+    lab.wait_for("a node that makes no dry runs has no table for them", is_gone).unwrap();
+    shell(&lab, "node-1", "nft delete table ip wall; ip link delete cilium_host");
+    lab.wait_for("the table is back", |lab| is_gone(lab).is_none().then_some(())).unwrap();
 }

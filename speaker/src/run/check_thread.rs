@@ -261,7 +261,13 @@ impl Worker {
 
     /// Sends the packets of the dry runs that have begun.
     async fn send_dry_runs(&mut self, veth: &VethState) -> Result<(), Obstacle> {
-        let pair = veth.pair.as_ref().map_err(Obstacle::clone)?;
+        let pair = match &veth.pair {
+            Ok(pair) => pair,
+            Err(obstacle) => {
+                self.dry_runner.close().await;
+                return Err(obstacle.clone());
+            }
+        };
         let families = self.rounds.families().clone();
         self.dry_runner.prepare(pair, &families).await?;
 

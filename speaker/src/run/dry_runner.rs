@@ -61,6 +61,13 @@ impl DryRunner {
         Ok(())
     }
 
+    /// Removes the tables, for a node that makes no dry runs any more.
+    pub(super) async fn close(&mut self) {
+        if self.open.take().is_some() {
+            self.write(Tables::new()).await.ok();
+        }
+    }
+
     /// Sends packets, and returns the trace of each; `None`: the table has not seen it.
     pub(super) async fn run(
         &mut self,

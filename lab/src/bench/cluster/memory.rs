@@ -30,6 +30,7 @@ pub(super) fn measure(report: &mut Report, cluster: &Cluster, products: &[Produc
         "Speaker",
         "Speaker's peak",
         "Its tables",
+        "Speaker and tables",
         "Controller",
         "Controller's peak",
     ]);
@@ -54,12 +55,14 @@ pub(super) fn measure(report: &mut Report, cluster: &Cluster, products: &[Produc
 
             let speaker = largest(cluster, "speaker")?;
             let controller = largest(cluster, "controller")?;
+            let tables = memory_of_tables(cluster.lab())?;
             table.row([
                 product.name(),
                 &grouped(services),
                 &mebibytes(speaker.resident),
                 &mebibytes(speaker.peak),
-                &mebibytes(memory_of_tables(cluster.lab())?),
+                &mebibytes(tables),
+                &mebibytes(speaker.resident + tables),
                 &mebibytes(controller.resident),
                 &mebibytes(controller.peak),
             ]);

@@ -19,8 +19,8 @@ pub(super) fn print(report: &mut Report, costs: &[Costs], avoiding: &Window, sta
     let mut row = |what: &str, cell: fn(&Costs) -> String| {
         table.row([what, &cell(ours), &theirs.map_or(NOT_MEASURED.to_owned(), cell)]);
     };
-    row("A datagram between pods", |it| format!("{:+.1} %", it.packets.datagram * 100.0));
-    row("A connection between pods", |it| format!("{:+.1} %", it.packets.connection * 100.0));
+    row("Processor time of a datagram between pods", |it| format!("{:+.1} %", it.packets.datagram * 100.0));
+    row("Processor time of a connection between pods", |it| format!("{:+.1} %", it.packets.connection * 100.0));
     row("Kernel memory of its tables", |it| mebibytes(it.kernel_memory));
     row("Processor at rest, with kernel threads", |it| percent(it.processor_at_rest()));
     row("Processor while unrelated endpoints change", |it| percent(it.churn.processor));
@@ -32,8 +32,8 @@ pub(super) fn print(report: &mut Report, costs: &[Costs], avoiding: &Window, sta
 
     let settling = start.settling.processor / start.at_rest.processor;
     let seconds = start.settling.processor * SETTLING.as_secs_f64();
-    let cell = format!("{seconds:.2} s, {settling:.1} times that at rest");
-    table.row(["Processor time from 20 to 140 s after a common start", &cell, NOT_MEASURED]);
+    let cell = format!("{seconds:.2} s, or {settling:.1} times as much as at rest");
+    table.row(["Processor time from 20 to 140 s after 40 nodes start together", &cell, NOT_MEASURED]);
     table.print("cost")?;
 
     let mut targets = vec![

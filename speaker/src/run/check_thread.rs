@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 
 use super::clock::now;
 use super::data_plane::{self, has_network_policies};
-use super::dry_runner::DryRunner;
+use super::dry_runner::{DryRunner, has_not_passed};
 use super::host::spawn_thread_with;
 use super::tables::TableThread;
 use super::ticker::{Ticker, last_beat};
@@ -272,11 +272,17 @@ impl Worker {
         self.dry_runner.prepare(pair, &families).await?;
 
         while let Some(packets) = self.rounds.batch(self.has_policies) {
-            let traces = self.dry_runner.run(pair, &families, packets).await?;
+            let mut traces = self.dry_runner.run(pair, &families, packets).await;
             if traces.iter().flat_map(|(_, trace)| trace).any(|it| matches!(it.stage, Stage::Arrived | Stage::Routed)) {
                 self.has_policies = self.has_policies || has_network_policies();
             }
 
+            if self.has_policies {
+                // No filter is judged, so none sees the packet twice. The next batch repeats it, up to the translation.
+                traces.retain(|traced| !has_not_passed(traced));
+            } else {
+                self.dry_runner.locate_drops(pair, &families, &mut traces).await?;
+            }
             self.rounds.handle(last_beat(), &traces, self.has_policies);
         }
         Ok(())

@@ -24,6 +24,9 @@ use crate::plan::table_name;
 /// Time for which the full table stays after a packet has needed it. A filter that drops dry runs is asked again after half of that.
 const FULL_FOR: Duration = Duration::from_secs(120);
 
+/// A packet and its trace; `None`: the table has not seen it.
+type Traced = (Packet, Option<Trace>);
+
 /// The sender of dry runs.
 pub(super) struct DryRunner {
     name: String,
@@ -68,34 +71,42 @@ impl DryRunner {
         }
     }
 
-    /// Sends packets, and returns the trace of each; `None`: the table has not seen it.
+    /// Sends packets, and returns the trace of each.
     pub(super) async fn run(
         &mut self,
         pair: &VethPair,
         families: &BTreeSet<Family>,
         packets: Vec<Packet>,
-    ) -> Result<Vec<(Packet, Option<Trace>)>, Obstacle> {
-        let mut traces = self.send(packets).await;
-        let is_short = |(packet, trace): &(Packet, Option<Trace>)| trace.is_some_and(|it| it.stage < packet.last_stage);
+    ) -> Vec<Traced> {
+        let traces = self.send(packets).await;
         if traces.iter().any(is_short) {
             add_routes(pair, families);
         }
-
-        // The brief table shows all there is to know about a packet that ends after the translation.
-        let needs_detail = |traced: &(Packet, Option<Trace>)| is_short(traced) && traced.0.last_stage == Stage::Passed;
-        if traces.iter().any(needs_detail) {
-            self.full_until = Some(now() + FULL_FOR);
-            if matches!(self.open, Some((_, _, Detail::Brief, _))) {
-                self.prepare(pair, families).await?;
-                let again = traces.extract_if(.., |traced| needs_detail(traced)).map(|(packet, _)| packet).collect();
-                let repeated = self.send(again).await;
-                traces.extend(repeated);
-            }
-        }
-        Ok(traces)
+        traces
     }
 
-    async fn send(&mut self, packets: Vec<Packet>) -> Vec<(Packet, Option<Trace>)> {
+    /// Replaces the traces that do not show where a packet ended by those of the full table.
+    pub(super) async fn locate_drops(
+        &mut self,
+        pair: &VethPair,
+        families: &BTreeSet<Family>,
+        traces: &mut Vec<Traced>,
+    ) -> Result<(), Obstacle> {
+        if !traces.iter().any(has_not_passed) {
+            return Ok(());
+        }
+
+        self.full_until = Some(now() + FULL_FOR);
+        if matches!(self.open, Some((_, _, Detail::Brief, _))) {
+            self.prepare(pair, families).await?;
+            let again = traces.extract_if(.., |traced| has_not_passed(traced)).map(|(packet, _)| packet).collect();
+            let repeated = self.send(again).await;
+            traces.extend(repeated);
+        }
+        Ok(())
+    }
+
+    async fn send(&mut self, packets: Vec<Packet>) -> Vec<Traced> {
         let Some((.., socket)) = &mut self.open else { return Vec::new() };
         let traces = socket.run(&packets).await.unwrap_or_else(|_| vec![None; packets.len()]);
         packets.into_iter().zip(traces).collect()
@@ -105,6 +116,15 @@ impl DryRunner {
         let desired = Desired { name: self.name.clone(), lifetime: Lifetime::Process, tables: Some(Arc::new(tables)) };
         self.tables.write(desired).await
     }
+}
+
+/// Whether a packet was to pass the filters, and has ended earlier.
+pub(super) fn has_not_passed(traced: &Traced) -> bool {
+    is_short(traced) && traced.0.last_stage == Stage::Passed
+}
+
+fn is_short((packet, trace): &Traced) -> bool {
+    trace.is_some_and(|trace| trace.stage < packet.last_stage)
 }
 
 fn add_routes(pair: &VethPair, families: &BTreeSet<Family>) {

@@ -1,17 +1,12 @@
-//! The nftables of a node, seen from outside: their transactions and their memory.
+//! The nftables of a node, seen from outside.
 
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::thread;
-use std::time::Duration;
 
 use nix::sched::{CloneFlags, setns};
-use nix::sys::signal::Signal;
-use procfs::{Current as _, Meminfo};
 use socket2::{Domain, Socket, Type};
 
-use super::speakers::Speaker;
-use crate::clock;
 use crate::cluster::successful;
 use crate::error::{Error, system};
 use crate::lab::Lab;
@@ -19,9 +14,6 @@ use crate::lab::Lab;
 /// `NFNL_SUBSYS_NFTABLES` and `NFT_MSG_GETGEN`.
 const GET_GENERATION: u16 = (10 << 8) | 16;
 const NLM_F_REQUEST: u16 = 1;
-/// Readings of the machine's memory, of which the lowest counts, and the time between two. Programs that start make peaks.
-const READINGS: usize = 20;
-const READING_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Runs `action` on a thread in a network namespace.
 pub(super) fn within<T: Send>(namespace: &File, action: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
@@ -53,34 +45,4 @@ pub(super) fn generation(namespace: &File) -> Result<u32, Error> {
 pub(super) fn delete_tables(lab: &Lab, node: &str) -> Result<(), Error> {
     let script = "nft list tables | sed -n 's/^table .* ferrolb-.*/delete &/p' | nft --file -";
     successful("sh", &[script], &lab.exec(node, &["sh", "-ec", script])?).map(drop)
-}
-
-/// The bytes that the kernel frees for each node when its speaker's tables are deleted. The speakers pause meanwhile.
-pub(in crate::bench::cluster) fn memory_of_tables(lab: &Lab) -> Result<u64, Error> {
-    let speakers = Speaker::all(lab)?;
-    for speaker in &speakers {
-        speaker.signal(Signal::SIGSTOP)?;
-    }
-
-    let with = kernel_memory()?;
-    for speaker in &speakers {
-        delete_tables(lab, &speaker.node)?;
-    }
-    let without = kernel_memory()?;
-
-    for speaker in &speakers {
-        speaker.signal(Signal::SIGCONT)?;
-    }
-    Ok(with.saturating_sub(without) / speakers.len().max(1) as u64)
-}
-
-/// The bytes of the machine's slabs that cannot be reclaimed, and of `vmalloc`.
-fn kernel_memory() -> Result<u64, Error> {
-    let mut lowest = u64::MAX;
-    for _ in 0..READINGS {
-        clock::pause(READING_INTERVAL);
-        let memory = Meminfo::current().map_err(io::Error::other).map_err(system("read the machine's memory"))?;
-        lowest = lowest.min(memory.s_unreclaim.unwrap_or(0) + memory.vmalloc_used);
-    }
-    Ok(lowest)
 }

@@ -3,13 +3,14 @@
 mod churn;
 mod kernel;
 mod labs;
+mod memory;
 mod packets;
 mod speakers;
 mod table;
 
 use std::time::Duration;
 
-pub(super) use self::kernel::memory_of_tables;
+pub(super) use self::memory::memory_of_tables;
 use self::packets::Surcharge;
 use self::speakers::Window;
 use super::installation::{Installation, Product};

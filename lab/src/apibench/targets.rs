@@ -9,7 +9,6 @@ use crate::report::{Figure, mebibytes, seconds, tenths};
 const RATIO: f64 = 1.25;
 const CPU: Duration = Duration::from_secs(5);
 const MEMORY: u64 = 32 * 1024 * 1024;
-const MEDIAN: Duration = Duration::from_millis(6);
 /// Share of the initial rate that the final rate must reach; allows for noise of the machine.
 const MIN_RATE_SHARE: f64 = 0.75;
 
@@ -34,10 +33,14 @@ pub(super) fn of_bulk(ratio: f64, bulk: &Bulk, metallb: Option<&Bulk>) -> Vec<Fi
 /// The figures of the samples with their targets.
 pub(super) fn of_samples(samples: &Samples, metallb: Option<&Samples>) -> Vec<Figure> {
     let median = samples.from_watch.p50;
+    let mut of_median = Figure::new("one: shown until addressed, p50", tenths(median));
+    // Most of this time is the API server's, so only a peer on the same machine gives a bound.
+    if let Some(metallb) = metallb {
+        let theirs = metallb.from_watch.p50;
+        of_median = of_median.target("at most MetalLB's", median <= theirs).metallb(Some(tenths(theirs)));
+    }
     vec![
-        Figure::new("one: shown until addressed, p50", tenths(median))
-            .target(format!("at most {}", tenths(MEDIAN)), median <= MEDIAN)
-            .metallb(metallb.map(|theirs| tenths(theirs.from_watch.p50))),
+        of_median,
         Figure::new("  p95", tenths(samples.from_watch.p95))
             .metallb(metallb.map(|theirs| tenths(theirs.from_watch.p95))),
         Figure::new("  p99", tenths(samples.from_watch.p99)),

@@ -99,8 +99,8 @@ fn cluster(seed: u64, profile: &str, losses: &[u32], nodes: u16, kills: u64, mea
         for _ in 0..kills {
             // At a random moment of a period, once the previous node is back.
             let micros = u64::try_from((period * 10).as_micros()).unwrap();
-            let pause = period * 5 + Duration::from_micros(sim.random(micros));
-            sim.run_for(pause.max(ms(500)));
+            let pause = (period * 5).max(ms(500)) + Duration::from_micros(sim.random(micros));
+            sim.run_for(pause);
             let crashed = Node(u16::try_from(sim.random(u64::from(nodes))).unwrap());
             sim.crash(crashed);
             let name = crashed.name();

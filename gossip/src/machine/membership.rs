@@ -100,7 +100,12 @@ impl Gossip {
         if !leaving.is_empty() {
             self.partition.member_left(from);
         }
+        let had_news = self.swim.updates_backlog() > 0;
         self.apply_updates(updates, true);
+        if contact_age.is_some() && !had_news && self.swim.updates_backlog() > 0 {
+            // A member that missed the verdict would otherwise wait for the next beat, since all members gossip only then.
+            self.call_swim(|swim, effects| swim.gossip(effects));
+        }
         self.apply_effects(now);
         for member in leaving {
             self.discount_down(now, &member.name);

@@ -59,6 +59,8 @@ const KEEPS_ADVERTISEMENT: u8 = 18;
 const TUNNEL_ADDRESSES: u8 = 19;
 /// Tag of the unreachable pods, as in [`SUBNETS`].
 const UNREACHABLE_PODS: u8 = 20;
+/// Tag of a node that is flapping: an empty item.
+const FLAPPING: u8 = 21;
 
 /// The state of a node's BGP sessions with other nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,6 +92,9 @@ pub struct Facts {
     pub interfaces: BTreeMap<String, [u8; 6]>,
     /// The node is draining: addresses should move away from it.
     pub draining: bool,
+    /// Whether members have told the node that it is flapping. Those that started later have not counted its failures.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub flapping: bool,
     /// BGP peers with an established session, by name. At most [`Facts::MAX_PEERS`], with names of at most
     /// [`Facts::MAX_PEER_LEN`] bytes; others are left out.
     #[serde(default, rename = "heard", skip_serializing_if = "BTreeMap::is_empty")]
@@ -267,6 +272,9 @@ impl Facts {
         if let Some(boot_id) = self.boot_id {
             tlv::write(&mut out, BOOT_ID, &boot_id.to_be_bytes());
         }
+        if self.flapping {
+            tlv::write(&mut out, FLAPPING, &[]);
+        }
         if self.keeps_advertisement {
             tlv::write(&mut out, KEEPS_ADVERTISEMENT, &[]);
         }
@@ -315,6 +323,7 @@ impl Facts {
                 TUNNEL_ADDRESSES => facts.tunnel_addresses = decode_addresses(item),
                 AWAITS_FELIX => facts.awaits_felix = true,
                 BOOT_ID => facts.boot_id = item.first_chunk().copied().map(u32::from_be_bytes),
+                FLAPPING => facts.flapping = true,
                 KEEPS_ADVERTISEMENT => facts.keeps_advertisement = true,
                 ADDRESSES => facts.addresses = decode_addresses(item),
                 IN_USE => facts.in_use = decode_addresses(item),
@@ -437,6 +446,7 @@ mod tests {
             unreachable_pods: ["10.244.2.0/26".parse().unwrap()].into(),
             awaits_felix: true,
             boot_id: Some(7),
+            flapping: true,
             keeps_advertisement: true,
             addresses: [[10, 0, 0, 1].into(), [1_u8; 16].into()].into(),
             in_use: [[10, 0, 0, 2].into()].into(),
@@ -504,6 +514,7 @@ mod tests {
             tunnel_addresses: (0..100_u8).map(|number| [number; 16].into()).collect(),
             awaits_felix: true,
             boot_id: Some(7),
+            flapping: true,
             keeps_advertisement: true,
             control_plane: [ipv6].into(),
             addresses: (0..100_u8).map(|number| [number; 16].into()).collect(),

@@ -19,6 +19,7 @@ impl Node {
             draining: self.snapshot.is_drained()
                 || awaits_felix(&self.snapshot)
                 || appears_draining(&self.snapshot, &self.snapshot.me),
+            flapping: self.snapshot.view.flapping.contains(&self.snapshot.me),
             impairments: Some(self.snapshot.impairments(&self.snapshot.me).clone()),
             passes: Some(self.snapshot.host.passes.clone()),
             pod_routes: self.snapshot.host.pod_routes.clone(),

@@ -109,7 +109,9 @@ pub(super) fn priority(
         priority.choice = BestChoice::of(snapshot, name, &scopes.without_choice);
         priority.outside = subnets.missing_at(&snapshot.view, name).count().try_into().unwrap_or(u8::MAX);
         priority.draining = snapshot.is_draining(name, node);
-        priority.flapping = snapshot.view.flapping.contains(name);
+        // Two flapping nodes that each knew only of itself would leave a vacant address to each other.
+        priority.flapping =
+            snapshot.view.flapping.contains(name) || snapshot.view.facts.get(name).is_some_and(|facts| facts.flapping);
     }
     Ok(priority)
 }

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use ferrolb_gossip::Facts;
+use ferrolb_gossip::{self as gossip, Facts};
 use ferrolb_source::{Node, ObjectKey};
+use ferrolb_speaker::node::{Input, Output};
 use ferrolb_speaker::plan::{HostState, explain};
 
 use crate::faults::announce_failed;
-use crate::world::{World, endpoints, name, service, vip, web};
+use crate::world::{World, endpoints, name, service, start, vip, web};
 
 #[test]
 fn every_exclusion_has_its_reason() {
@@ -243,6 +244,31 @@ fn the_facts_of_other_nodes_count() {
     assert_eq!(world.plan("node-a").claims, [vip()]);
     world.claim("node-b", 1);
     assert_eq!(world.code("node-b"), "owner", "it keeps what it has");
+}
+
+#[test]
+fn of_two_flapping_nodes_that_have_not_seen_each_other_fail_one_claims_at_once() {
+    let mut world = World::new();
+    let nodes = ["node-a", "node-b"];
+    world.view.members.retain(|member, _| nodes.map(name).contains(member));
+    for node in nodes {
+        world.view.flapping = [name(node)].into();
+        let (mut machine, _) = world.machine(node, start());
+        let interfaces = Some(["eth0".to_owned()].into());
+        machine.handle(start(), Input::Host(HostState { interfaces, ..world.host.clone() }));
+        let Some(Output::Gossip(gossip::Input::Publish(facts))) = machine.poll() else { panic!("no facts") };
+        let interfaces = [("eth0".to_owned(), [2, 0, 0, 0, 0, 1])].into();
+        world
+            .view
+            .facts
+            .insert(name(node), Arc::new(Facts { interfaces, flapping: facts.flapping, ..Facts::default() }));
+    }
+
+    let claims = nodes.map(|node| {
+        world.view.flapping = [name(node)].into();
+        world.plan(node).claims.len()
+    });
+    assert_eq!(claims, [0, 1]);
 }
 
 #[test]

@@ -100,9 +100,9 @@ impl Gossip {
         if !leaving.is_empty() {
             self.partition.member_left(from);
         }
-        let had_news = self.swim.updates_backlog() > 0;
+        let members = self.swim.num_members();
         self.apply_updates(updates, true);
-        if contact_age.is_some() && !had_news && self.swim.updates_backlog() > 0 {
+        if contact_age.is_some() && self.swim.num_members() < members {
             // A member that missed the verdict would otherwise wait for the next beat, since all members gossip only then.
             self.call_swim(|swim, effects| swim.gossip(effects));
         }

@@ -103,8 +103,9 @@ impl Gossip {
         let members = self.swim.num_members();
         self.apply_updates(updates, true);
         if contact_age.is_some() && self.swim.num_members() < members {
-            // A member that missed the verdict would otherwise wait for the next beat, since all members gossip only then.
-            self.call_swim(|swim, effects| swim.gossip(effects));
+            // A member that missed the verdict would otherwise wait for the next beat, since all members gossip only then. The pause lets
+            // the verdict itself arrive first, because only that has the age of the last contact.
+            self.schedule(now, self.profile.probe_period / 20, Task::SpreadVerdict);
         }
         self.apply_effects(now);
         for member in leaving {
@@ -112,6 +113,11 @@ impl Gossip {
             self.view_changed |= self.facts.retain_lost(|lost| *lost != member.name);
             self.view_changed |= self.contacts.left(&member);
         }
+    }
+
+    pub(super) fn spread_verdict(&mut self, now: Instant) {
+        self.call_swim(|swim, effects| swim.gossip(effects));
+        self.apply_effects(now);
     }
 
     fn is_full(&self) -> bool {

@@ -372,6 +372,7 @@ impl Gossip {
             Task::CheckReadiness => self.check_readiness(now),
             Task::Cleanup => self.clean_up(now),
             Task::ReportLostClaims { pause } => self.report_lost_claims(now, pause),
+            Task::SpreadVerdict => self.spread_verdict(now),
             Task::CheckFlapping => self.check_flapping(now),
             Task::ForgetFormerMembers => self.forget_former_members(now),
             Task::FollowClaims => self.follow_claims(now),

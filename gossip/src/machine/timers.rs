@@ -31,6 +31,8 @@ pub(super) enum Task {
         /// Number of pings so far.
         sent: u32,
     },
+    /// Gossips out of turn, after another member has declared one down.
+    SpreadVerdict,
     /// Takes the next step of a rotation of keys.
     RotateKeys,
     /// Sends the digest of this node's state to a random member (push-pull).

@@ -86,6 +86,7 @@ pub struct BgpFamilies {
 
 /// Facts of a node: its own report to all others. Valid until the node restarts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "the facts are independent of each other")]
 pub struct Facts {
     /// MAC addresses of the interfaces on which the node can announce now, by name. At most [`Facts::MAX_INTERFACES`],
     /// with names of at most [`Facts::MAX_NAME_LEN`] bytes; others are left out.

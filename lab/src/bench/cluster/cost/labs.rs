@@ -9,6 +9,8 @@ use crate::error::Error;
 use crate::lab::Lab;
 use crate::options::Options;
 
+/// Time until the members have probed each other. The pods of a node that has never answered are avoided only for a minute.
+const PROBED_AFTER: Duration = Duration::from_secs(15);
 /// Time from a crash until only renewals change the tables: the former owner stays in rings for a minute.
 const AVOIDS_STEADILY_AFTER: Duration = Duration::from_secs(75);
 /// The window that follows a common start: its beginning and its length.
@@ -25,13 +27,16 @@ pub(super) struct Start {
 pub(super) fn while_avoiding() -> Result<Window, Error> {
     let lab = Lab::up(Options { speaker_flags: vec!["--port=9120".to_owned()], ..Options::default() })?;
     lab.wait_for_members()?;
+    clock::pause(PROBED_AFTER);
     lab.kill("node-3")?;
     clock::pause(AVOIDS_STEADILY_AFTER);
     let window = Window::measure(&lab, WINDOW)?;
 
-    let metrics = lab.ferrolb("node-1", &["metrics"])?;
-    if !metrics.lines().any(|line| line == "ferrolb_endpoints_avoided 1") {
-        return Err(Error::Refused { reason: "node-1 does not avoid the pod of the crashed node".to_owned() });
+    for node in ["node-1", "node-2"] {
+        let metrics = lab.ferrolb(node, &["metrics"])?;
+        if !metrics.lines().any(|line| line == "ferrolb_endpoints_avoided 1") {
+            return Err(Error::Refused { reason: format!("{node} does not avoid the pod of the crashed node") });
+        }
     }
     lab.down()?;
     Ok(window)

@@ -20,7 +20,7 @@ use crate::table::{Family, Hook, Set, SetKind, Table};
 /// Name of the table.
 pub const TABLE: &str = "ferrolb-return-path";
 
-/// The note of a packet's link while the packet goes round a ring or is repeated: its key, its lifetime, and the number of notes.
+/// The note of a packet's link while the packet goes round a ring or is repeated: its key and its lifetime.
 const NOTE: &[Field] = &[Source, Destination, ConntrackMark];
 const NOTED_FOR: Duration = Duration::from_millis(200);
 pub(crate) const TAKE_NOTE: Statement = Update(NOTE, "notes", NOTED_FOR);

@@ -12,7 +12,7 @@ RUN = $(CARGO) test --locked --workspace --no-fail-fast
 
 include make/tools.mk make/schedule.mk make/kernels.mk make/soak.mk make/lints.mk make/macos.mk
 
-.PHONY: help setup demo cluster-demo kind test-kernel test-arm64 test test-cluster test-long ci conformance released check simulation \
+.PHONY: help setup demo cluster-demo kind test-kernel test-arm64 test test-cluster test-versions test-long ci conformance released check simulation \
   fuzz kubernetes bench compare soak chart image release release-test docs site fmt lint check-macos screenshot
 
 help: ## List the targets
@@ -56,6 +56,19 @@ test-cluster: schedule ## Run the Kubernetes tests: API server, chart, cluster, 
 test-long: schedule ## Run the long checks: the tests of integration/variants.txt, lint, the long simulations, a minute for each fuzzer
 ci: schedule ## Run `test`, the lints, and those tests of `test-cluster` that .ci/kubernetes-tests.txt names
 
+VERSIONS = 1.25 1.37
+# Installation and removal, a drain, a crash, upgrades, small clusters, and a migration.
+VERSION_TESTS = installation::one_installation quickstart:: planned::addresses_leave_a_drained planned::a_rolling_update \
+  failover::the_addresses_of_a_crashed upgrade::an_upgrade_from_the_last controllers::on_control_plane migration::with_bgp
+test-versions: setup ## Test on the oldest and the newest Kubernetes: installation, drain, crash, upgrade, removal (VERSIONS=1.31; needs root, Go and micromamba)
+	@[ "$$(id -u)" -eq 0 ] || { echo "test-versions: this needs root: run it with sudo" >&2; exit 1; }
+	@lab/setup.sh cluster routers
+	@$(BUILD_PROGRAMS) --test cluster
+	@for version in $(VERSIONS); do \
+	  $(SUBMAKE) kubernetes PROGRAMS='cluster helm metallb' KUBERNETES=$$version && \
+	  KUBERNETES=$$version $(RUN) --test cluster -- --test-threads=1 $(VERSION_TESTS) || failed+=" $$version"; \
+	done; [ -z "$$failed" ] || { echo "test-versions: failed on$$failed" >&2; exit 1; }
+
 conformance: setup ## Run Kubernetes' own tests of load balancers (PROTOCOL=layer2 or bgp, FOCUS='source ranges': only some; needs root and Go)
 	@[[ '$(PROTOCOL)' =~ ^(layer2|bgp|)$$ ]] || { echo "conformance: PROTOCOL must be layer2 or bgp" >&2; exit 1; }
 	@[ "$$(id -u)" -eq 0 ] || { echo "conformance: this needs root: run it with sudo" >&2; exit 1; }
@@ -94,7 +107,7 @@ fuzz: ## Fuzz the network protocols for a minute each (FUZZ_SECONDS): gossip, AR
 	$(FUZZ) --lib -- fuzz --nocapture
 	$(FUZZ) --test fuzz -- --nocapture
 
-PROGRAMS = cluster helm helm4 metallb flannel kube-router
+PROGRAMS = cluster helm helm4 metallb metallb-chart flannel kube-router
 kubernetes: ## Get the Kubernetes binaries, etcd, helm, MetalLB, Flannel and kube-router for the tests (once per user; faster with micromamba)
 	@for what in $(PROGRAMS); do lab/kubernetes/get.sh $$what >/dev/null || exit; done
 

@@ -48,7 +48,7 @@ rows: $(ROWS)
 part-packages:
 	@[ "$$(id -u)" -ne 0 ] || lab/setup.sh bgp ndisc6 hosts $(if $(filter row-cluster,$(ROWS)),cluster browser compare) || $(SKIPPING)
 part-kubernetes:
-	@+$(STEP) kubernetes $(SUBMAKE) node-modules kubernetes PROGRAMS='cluster helm helm4 metallb'
+	@+$(STEP) kubernetes $(SUBMAKE) node-modules kubernetes PROGRAMS='cluster helm helm4 metallb metallb-chart'
 part-programs:
 	@$(STEP) build-programs $(BUILD_PROGRAMS) --test cluster --test end_to_end
 # The two longest parts start first, since cargo locks its directory while it builds.

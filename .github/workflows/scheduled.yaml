@@ -7,4 +7,4 @@ permissions: {contents: read}
 jobs:
   test:
     uses: ./.github/workflows/test.yaml
-    with: {tiers: '["test-cluster", "test-long", "conformance", "soak"]'}
+    with: {tiers: '["test-cluster", "test-versions", "test-long", "conformance", "soak"]'}

@@ -27,6 +27,11 @@ jobs:
       uses: actions/setup-go@d35c59abb061a4a6fb18e82ac0862c26744d6ab5 # v5.5.0
       with: {go-version: "1.27", cache: false}
     - run: .github/prepare-runner.sh
+    # Older versions of Kubernetes come from conda-forge.
+    - if: matrix.tier == 'test-versions'
+      run: |
+        "$CONDA/bin/conda" create --yes --prefix ~/micromamba --override-channels --channel conda-forge micromamba
+        echo ~/micromamba/bin >>"$GITHUB_PATH"
     - if: matrix.tier != 'conformance'
       uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
       with:

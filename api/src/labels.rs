@@ -14,6 +14,9 @@ pub const ANNOUNCED_BY: &str = "ferrolb.io/announced-by";
 /// On `IPAddressPool`, set by users: `true` if routers ask for the pool by ARP or NDP although it is outside the nodes' subnets.
 pub const ON_LINK: &str = "ferrolb.io/on-link";
 
+/// On Nodes, during a migration from MetalLB or its rollback: the node runs MetalLB's speaker, and none of ferrolb.
+pub const LEFT_TO_METALLB: &str = "ferrolb.io/left-to-metallb";
+
 /// On Nodes, during a node-by-node migration from Calico's BIRD: the daemon that runs the sessions of Calico's resources.
 pub const BGP_DAEMON: &str = "ferrolb.io/bgp-daemon";
 /// Value of [`BGP_DAEMON`]: the speaker of ferrolb, as soon as BIRD has ended.

@@ -92,7 +92,8 @@ impl Checks {
     fn allow_for_metallb(&self, fault: &mut Fault) {
         let is_of_metallb = fault.name_of("Node").is_some_and(|node| self.nodes_of_metallb.contains(node));
         if is_of_metallb && [FaultCode::NoSpeaker, FaultCode::WithoutSpeaker].contains(&fault.code) {
-            "it is left to MetalLB until `ferrolb migrate metallb --apply` moves it".clone_into(&mut fault.message);
+            "it is left to MetalLB until `kubectl ferrolb migrate metallb --apply` moves it"
+                .clone_into(&mut fault.message);
         } else if fault.code == FaultCode::NotAnnounced && !self.nodes_of_metallb.is_empty() {
             fault.code = FaultCode::NotChecked;
             fault.message.insert_str(0, "MetalLB's nodes may announce it; among ferrolb's, ");

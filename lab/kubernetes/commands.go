@@ -7,6 +7,10 @@
 package kubernetes
 
 import (
+	_ "github.com/metallb/frr-k8s/cmd/frr-k8s-controller"
+	_ "github.com/metallb/frr-k8s/cmd/metrics"
+	_ "github.com/metallb/frr-k8s/cmd/status"
+	_ "github.com/metallb/frr-k8s/cmd/statuscleaner"
 	_ "go.etcd.io/etcd/server/v3"
 	_ "go.universe.tf/metallb/controller"
 	_ "go.universe.tf/metallb/speaker"

@@ -4,15 +4,20 @@
 #   get.sh cluster  also what runs a node and the rest of a control plane, for the cluster tier
 #   get.sh helm     Helm 3
 #   get.sh helm4    Helm 4
-#   get.sh metallb  MetalLB's controller and speaker, for the tests of the migration from it
+#   get.sh metallb  MetalLB's controller and speaker, for the comparisons and the tests of the migration from it
+#   get.sh metallb-chart  MetalLB's chart, which includes that of FRR-K8s
+#   get.sh frr-k8s  image.tar with FRR-K8s and Debian's FRR, which run BGP in MetalLB's default mode
 #   get.sh flannel  flanneld and the CNI plugin flannel, for the tests beside it
 #   get.sh kube-router  kube-router, for the test of the migration from it
 #   get.sh traefik  Traefik, for the tests behind an ingress; needs micromamba
 #   get.sh conformance  Kubernetes' network tests, and the image that they start
 #
-# KUBEBUILDER_ASSETS=DIR with all programs of Kubernetes in it is used as it is. Otherwise, where micromamba is installed, Kubernetes and
-# Helm are conda-forge's builds of `packages` below. The rest, and without micromamba everything (14 minutes of processor time), is built
-# from the module in this folder; Helm 4 from its own module, as it needs newer libraries of Kubernetes. All is kept per user and version.
+# KUBERNETES=1.25 selects the version of Kubernetes. That of go.mod is built from source (14 minutes of processor time); any other is
+# conda-forge's build, and needs micromamba. The default is `usual` below, and without micromamba that of go.mod.
+# KUBEBUILDER_ASSETS=DIR with all programs of Kubernetes in it is used as it is.
+#
+# Helm is conda-forge's build too where micromamba is installed. The rest is built from the module in this folder, and Helm 4 from its own
+# module. All is kept per user and version.
 #
 # Exit code 3: Go or micromamba is missing; what needs them is to be skipped.
 set -euo pipefail
@@ -26,8 +31,8 @@ if [[ -n ${FERROLB_WITHOUT_KUBERNETES:-} ]]; then
   exit 1
 fi
 
-# conda-forge's etcd is too old for these.
-packages=(kubernetes-server=1.34.3 kubernetes-node=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=3.19.0)
+usual=1.34
+helm3=3.19.0
 helm4=4.2.0
 traefik=3.7.1
 kube_router=2.1.0
@@ -42,23 +47,29 @@ case ${1:-} in
   cluster) programs+=(kube-controller-manager kubelet kube-proxy kube-scheduler) ;;
   helm | helm4) programs=(helm) assets="" instead="" ;;
   metallb) programs=(controller speaker) assets="" instead="" ;;
+  metallb-chart) programs=(templates) assets="" instead="" ;;
+  frr-k8s) programs=(frr-k8s frr-metrics frr-status statuscleaner) assets="" instead="" ;;
   flannel) programs=(flanneld flannel) assets="" instead="" ;;
   kube-router) programs=(kube-router) assets="" instead="" ;;
   traefik) programs=(traefik) assets="" instead="" ;;
   conformance) programs=(network.test) assets="" instead="" ;;
-  *) say "unknown: '$1'; known are cluster, helm, helm4, metallb, flannel, kube-router, traefik and conformance"; exit 2 ;;
+  *) say "unknown: '$1'; known are cluster, helm, helm4, metallb, metallb-chart, frr-k8s, flannel, kube-router, traefik and conformance"; exit 2 ;;
 esac
+frr_k8s=github.com/metallb/frr-k8s
 package() {
   case $1 in
     etcd) echo go.etcd.io/etcd/server/v3 ;;
     helm) echo helm.sh/helm/v3/cmd/helm ;;
     controller | speaker) echo "go.universe.tf/metallb/$1" ;;
+    frr-k8s) echo $frr_k8s/cmd/frr-k8s-controller ;;
+    frr-metrics | frr-status | statuscleaner) echo "$frr_k8s/cmd/${1#frr-}" ;;
     *) echo "k8s.io/kubernetes/cmd/$1" ;;
   esac
 }
 version() { awk -v module="$1" '$1 == module && $2 ~ /^v/ { print $2 }' go.mod; }
 complete() { # folder
   local program
+  [[ $1 != */frr-k8s-* || -f $1/image.tar ]] || return 1
   for program in "${programs[@]}"; do [[ -x $1/$program ]] || return 1; done
 }
 
@@ -68,13 +79,28 @@ if [[ -n $assets ]]; then
 fi
 kubernetes=$(version k8s.io/kubernetes)
 cache=${FERROLB_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/ferrolb}
-folder=$cache/kubernetes-$(cat go.sum - <<<"${packages[*]}" | sha256sum | head -c 8)
-[[ ${1:-} != metallb ]] || folder+=/metallb
-[[ ${1:-} != conformance ]] || folder+=/conformance-$(cat conformance/* | sha256sum | head -c 8)
-[[ ${1:-} != helm4 ]] || folder=$cache/helm-$helm4
-[[ ${1:-} != traefik ]] || folder=$cache/traefik-$traefik
-[[ ${1:-} != kube-router ]] || folder=$cache/kube-router-$kube_router
-[[ ${1:-} != flannel ]] || folder+=/flannel-$flannel-$flannel_plugin
+IFS=. read -r major minor _ <<<"${kubernetes#v}"
+command -v micromamba >/dev/null || usual=$major.$minor
+selected=${KUBERNETES:-$usual}
+[[ $selected =~ ^1\.[0-9]+$ ]] || { say "KUBERNETES=$selected: give a minor version, such as 1.25 or $major.$minor"; exit 2; }
+
+# `packages` are those of conda-forge, and `installed` the programs in them.
+folder=$cache/kubernetes-$(sha256sum <go.sum | head -c 8) packages=()
+case ${1:-} in
+  "" | cluster)
+    folder+=/$selected
+    installed=(kube-{apiserver,controller-manager,proxy,scheduler} kubelet kubectl)
+    [[ $selected == "$major.$minor" ]] || packages=(kubernetes-{server,node,client}="$selected")
+    ;;
+  helm) folder=$cache/helm-$helm3 packages=("kubernetes-helm=$helm3") installed=(helm) ;;
+  helm4) folder=$cache/helm-$helm4 packages=("kubernetes-helm=$helm4") installed=(helm) ;;
+  traefik) folder=$cache/traefik-$traefik packages=("traefik=$traefik") installed=(traefik) ;;
+  kube-router) folder=$cache/kube-router-$kube_router ;;
+  conformance) folder+=/conformance-$(cat conformance/* | sha256sum | head -c 8) ;;
+  frr-k8s) folder+=/frr-k8s-$(sha256sum <frr-k8s/image.sh | head -c 8) ;;
+  flannel) folder+=/flannel-$flannel-$flannel_plugin ;;
+  *) folder+=/$1 ;;
+esac
 if complete "$folder"; then echo "$folder"; exit 0; fi
 command -v go >/dev/null || { say "go is missing (1.27 or newer): install it$instead"; exit 3; }
 
@@ -121,21 +147,30 @@ if [[ ${1:-} == conformance ]] && ! complete "$folder"; then
   go test -c -vet=off "${flags[@]}" -ldflags "-s -w" -o "$folder/network.test" ./conformance >&2
 fi
 
-installed=(kube-{apiserver,controller-manager,proxy,scheduler} kubelet kubectl helm)
-[[ ${1:-} != helm4 ]] || packages=("kubernetes-helm=$helm4") installed=(helm)
-[[ ${1:-} != traefik ]] || packages=("traefik=$traefik") installed=(traefik)
-if [[ ! ${1:-} =~ metallb|flannel|kube-router|conformance && ! -x $folder/kubectl && ! -x $folder/helm ]] && command -v micromamba >/dev/null; then
+# Prints the folder with the source of a module.
+source_of() { go mod download "$1" >&2 && go list -m -f '{{.Dir}}' "$1"; }
+
+if [[ ${1:-} == metallb-chart ]] && ! complete "$folder"; then
+  chart=$(source_of go.universe.tf/metallb)/charts/metallb
+  # The templates come last, since they mark the folder as complete.
+  cp --recursive --no-preserve=mode "$chart"/{Chart.*,values.*,charts} "$folder"
+  cp --recursive --no-preserve=mode "$chart/templates" "$folder/.templates"
+  mv "$folder/.templates" "$folder/templates"
+fi
+
+if [[ ${#packages[@]} -gt 0 && ! -x $folder/${installed[-1]} ]] && command -v micromamba >/dev/null; then
   say "installing ${packages[*]} once into $folder ..."
   rm -rf "$folder/.conda"
   if micromamba create --quiet --yes --prefix "$folder/.conda" --override-channels --channel conda-forge "${packages[@]}" >&2; then
     ln --force --logical "${installed[@]/#/$folder/.conda/bin/}" "$folder"
-  else
-    say "micromamba failed: building from source"
   fi
   rm -rf "$folder/.conda"
 fi
-
-[[ ${1:-} != traefik ]] || complete "$folder" || { say "Traefik comes from conda-forge: install micromamba"; exit 3; }
+if [[ ${#packages[@]} -gt 0 && ! -x $folder/${installed[-1]} && ${1:-} != helm* ]]; then
+  command -v micromamba >/dev/null || { say "${packages[0]} comes from conda-forge: install micromamba"; exit 3; }
+  say "micromamba could not install ${packages[0]}; KUBERNETES=$major.$minor builds Kubernetes from source"
+  exit 1
+fi
 
 if [[ ${1:-} == helm4 && ! -x $folder/helm ]]; then
   say "building Helm $helm4 once into $folder ..."
@@ -143,7 +178,6 @@ if [[ ${1:-} == helm4 && ! -x $folder/helm ]]; then
   mv "$folder/.go/helm" "$folder"
 fi
 
-IFS=. read -r major minor _ <<<"${kubernetes#v}"
 base=k8s.io/component-base/version
 helm=helm.sh/helm/v3
 # A program ignores what is not in it. Helm's Kubernetes is what `helm template` takes the cluster for, where it asks none.
@@ -151,6 +185,7 @@ stamps="-X $base.gitVersion=$kubernetes -X $base.gitMajor=$major -X $base.gitMin
 for package in chartutil lint/rules; do
   stamps+=" -X $helm/pkg/$package.k8sVersionMajor=$major -X $helm/pkg/$package.k8sVersionMinor=$minor"
 done
+# conda-forge's etcd is too old, so each version of Kubernetes gets that of the module.
 for program in "${programs[@]}"; do
   if [[ -x $folder/$program ]]; then continue; fi
   begin=$SECONDS
@@ -159,4 +194,9 @@ for program in "${programs[@]}"; do
   mv "$folder/.$program" "$folder/$program"
   say "$program built in $((SECONDS - begin)) s"
 done
+
+if [[ ${1:-} == frr-k8s ]] && ! complete "$folder"; then
+  install "$(source_of $frr_k8s)/cmd/reloader/frr-reloader.sh" "$folder"
+  frr-k8s/image.sh "$folder" "$folder/image.tar" >&2
+fi
 echo "$folder"

@@ -220,22 +220,26 @@ httpGet:
 {{- end }}
 
 {{/*
-Whether the cluster is known to have a node for each controller. In a new cluster, the nodes that wait for their pod network count.
+Whether the cluster is known to have a node for each controller with `tolerations`. In a new cluster, the nodes that wait for their pod network count.
 A taint that the values tolerate only by a wildcard excludes its node, and an affinity excludes all.
 */}}
 {{- define "ferrolb.hasNodeForEachController" -}}
-{{- $values := .Values.controller }}
+{{- $values := .root.Values.controller }}
+{{- $tolerations := .tolerations }}
 {{- $selector := mergeOverwrite (dict "kubernetes.io/os" "linux") (default dict $values.nodeSelector) }}
 {{- $ready := 0 }}
 {{- $waiting := 0 }}
-{{- range $node := (lookup "v1" "Node" "" "").items }}
+{{- $nodes := list }}
+{{- /* Who creates no roles may lack the right to list Nodes. */}}
+{{- if .root.Values.rbac.create }}{{ $nodes = (lookup "v1" "Node" "" "").items }}{{ end }}
+{{- range $node := $nodes }}
   {{- $obstacles := list }}
   {{- range $key, $value := $selector }}
     {{- if ne (dig "metadata" "labels" $key nil $node | toJson) (toJson $value) }}{{ $obstacles = append $obstacles $key }}{{ end }}
   {{- end }}
   {{- range $taint := dig "spec" "taints" list $node }}
     {{- $isTolerated := eq .effect "PreferNoSchedule" }}
-    {{- range $values.tolerations }}
+    {{- range $tolerations }}
       {{- $hasValue := or (eq (get . "operator") "Exists") (eq (get . "value") (get $taint "value")) }}
       {{- if and (eq (get . "key") $taint.key) $hasValue (eq (default $taint.effect .effect) $taint.effect) }}{{ $isTolerated = true }}{{ end }}
     {{- end }}

@@ -83,6 +83,7 @@ The values that the installed objects show, by path, as JSON. They stand in for 
         {{- $isOfChart := and (hasPrefix "node.kubernetes.io/" (get . "key")) (eq (get . "tolerationSeconds" | toString) "15") }}
         {{- if not $isOfChart }}{{ $own = append $own . }}{{ end }}
       {{- end }}
+      {{- if hasSuffix (toJson $controlPlane | trimPrefix "[") (toJson $own) }}{{ $own = slice $own 0 (sub (len $own) 2) }}{{ end }}
       {{- $_ := set $values "controller.tolerations" $own }}
     {{- else if not $mode }}
       {{- /* With routes, speakers tolerate every taint. */}}

@@ -1,6 +1,19 @@
 {{- if .Values.controller.enabled }}
 {{- $values := .Values.controller }}
 {{- $own := dict "root" . "component" "controller" }}
+{{- $hasLabelKeys := semverCompare ">=1.27-0" .Capabilities.KubeVersion.Version }}
+{{- /* Control plane nodes are used unless the cluster is known to have enough others. */}}
+{{- $tolerations := default list $values.tolerations }}
+{{- if not (include "ferrolb.hasNodeForEachController" (dict "root" . "tolerations" $tolerations)) }}
+{{- range list "master" "control-plane" }}
+{{- $tolerations = append $tolerations (dict "key" (print "node-role.kubernetes.io/" .) "operator" "Exists" "effect" "NoSchedule") }}
+{{- end }}
+{{- end }}
+{{- /* Without matchLabelKeys, an old pod would make its node look taken, and both new pods could share the other one. */}}
+{{- $strategy := default dict $values.strategy | deepCopy }}
+{{- if and (not $hasLabelKeys) (gt (int $values.replicas) 1) (eq (toJson $strategy) `{"type":"RollingUpdate"}`) }}
+{{- $_ := set $strategy "rollingUpdate" (dict "maxSurge" 0 "maxUnavailable" 1) }}
+{{- end }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -15,7 +28,7 @@ spec:
   revisionHistoryLimit: {{ . }}
   {{- end }}
   strategy:
-    {{- toYaml $values.strategy | nindent 4 }}
+    {{- toYaml $strategy | nindent 4 }}
   selector:
     matchLabels:
       {{- include "ferrolb.componentLabels" $own | nindent 6 }}
@@ -144,9 +157,7 @@ spec:
         # No two on a node where there is another, so that one is left when a node dies.
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
-          {{- $hasLabelKeys := semverCompare ">=1.27-0" $.Capabilities.KubeVersion.Version }}
-          {{- /* Who creates no roles may lack the right to list Nodes. */}}
-          {{- if and $hasLabelKeys $.Values.rbac.create (include "ferrolb.hasNodeForEachController" $) }}
+          {{- if and $hasLabelKeys (include "ferrolb.hasNodeForEachController" (dict "root" $ "tolerations" $tolerations)) }}
           # With a mere preference, all would take the first node that becomes ready.
           whenUnsatisfiable: DoNotSchedule
           {{- else }}
@@ -162,7 +173,7 @@ spec:
               {{- include "ferrolb.componentLabels" $own | nindent 14 }}
         {{- end }}
       tolerations:
-        {{- with $values.tolerations }}
+        {{- with $tolerations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
         # Instead of 300 s. The first toleration that matches a taint counts.

@@ -61,8 +61,10 @@ impl Baseline {
     pub(super) fn edits(&self, now: &Self) -> Vec<String> {
         let mut differences = Vec::new();
         for (resource, (uid, generation)) in &self.resources {
+            // The migration's own restrictions raise the generation of an L2Advertisement.
+            let is_restrictable = resource.starts_with("L2Advertisement ");
             match now.resources.get(resource) {
-                Some((same, unchanged)) if same == uid && unchanged == generation => {}
+                Some((same, unchanged)) if same == uid && (unchanged == generation || is_restrictable) => {}
                 Some((same, _)) if same == uid => differences.push(format!("{resource} was changed")),
                 Some(_) => differences.push(format!("{resource} was deleted and created again")),
                 None => differences.push(format!("{resource} is gone")),

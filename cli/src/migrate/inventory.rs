@@ -15,6 +15,7 @@ use kube::core::gvk::GroupVersionKind;
 use kube::{Client, ResourceExt};
 use serde_json::{Value, json};
 
+use super::advertisements::{Restriction, unrestricted};
 use super::backup::{self, Backup, Snapshot};
 use super::baseline::Baseline;
 use super::configuration::Configuration;
@@ -61,6 +62,12 @@ pub(super) struct Inventory {
     /// The Services that have an address.
     pub(super) services: ByKey<ferrolb_source::Service>,
     pub(super) nodes: Vec<Node>,
+    /// The nodes that announce an address in layer 2, by the `ServiceL2Status` objects of either product.
+    pub(super) owners: BTreeSet<String>,
+    /// The L2Advertisements, with any restriction. `configuration` has them without it.
+    pub(super) l2_advertisements: Vec<DynamicObject>,
+    /// The DaemonSets of k3s's ServiceLB.
+    pub(super) service_lb: Vec<String>,
     /// The backup that was written before the first change.
     pub(super) backup: Option<Backup>,
 }
@@ -118,7 +125,7 @@ impl Inventory {
             namespace_object: get(client, &resource::<Namespace>(), None, &namespace).await?,
             webhooks: service.into_iter().chain(webhooks).collect(),
             definitions,
-            nodes: list_typed(Api::all(client.clone()), &all).await?,
+            service_lb: daemon_sets.iter().filter(|it| it.name_any().starts_with("svclb-")).map(display_name).collect(),
             backup: Backup::read(client, &namespace).await?,
             namespace,
             ..Self::default()
@@ -140,8 +147,9 @@ impl Inventory {
         }
         inventory.read_services(client).await?;
         if !inventory.configuration.resources.bgp_peers.is_empty() {
-            inventory.read_bgp(client, daemon_sets).await?;
+            inventory.find_frr(daemon_sets);
         }
+        inventory.read_nodes_and_pods(client).await?;
         Ok(inventory)
     }
 
@@ -163,8 +171,7 @@ impl Inventory {
         Ok(leftovers)
     }
 
-    /// Reads FRR-K8s, and the pods that have sessions.
-    async fn read_bgp(&mut self, client: &Client, daemon_sets: Vec<DynamicObject>) -> Result<(), Failure> {
+    fn find_frr(&mut self, daemon_sets: Vec<DynamicObject>) {
         if let Some(speaker) = &self.metallb.speaker
             && variable(speaker, "METALLB_BGP_TYPE") == Some("frr-k8s")
         {
@@ -176,7 +183,11 @@ impl Inventory {
             };
             self.metallb.frr = daemon_sets.into_iter().find(is_frr);
         }
+    }
 
+    /// Reads what changes while nodes move.
+    pub(super) async fn read_nodes_and_pods(&mut self, client: &Client) -> Result<(), Failure> {
+        self.nodes = list_typed(Api::all(client.clone()), &ListParams::default()).await?;
         self.metallb.read_pods(client).await?;
         self.ferrolb.read_pods(client).await
     }
@@ -194,6 +205,7 @@ impl Inventory {
                         format!("{}/{}", text(object, "/status/serviceNamespace"), text(object, "/status/serviceName"))
                     };
                     self.baseline.announced = objects.iter().map(service).collect();
+                    self.owners = objects.iter().map(|object| text(object, "/status/node").to_owned()).collect();
                 }
                 Some(kind) if kind.info().read_for.is_none() => {}
                 Some(_) | None => {
@@ -201,7 +213,10 @@ impl Inventory {
                         let version =
                             (object.uid().unwrap_or_default(), object.metadata.generation.unwrap_or_default());
                         self.baseline.resources.insert(format!("{} {}", resource.kind, object.name_any()), version);
-                        self.configuration.add_custom_resource(object);
+                        self.configuration.add_custom_resource(&unrestricted(object));
+                    }
+                    if kind == Some(Kind::L2Advertisement) {
+                        self.l2_advertisements = objects;
                     }
                 }
             }
@@ -242,9 +257,27 @@ impl Inventory {
         self.protocols().0
     }
 
-    /// Whether the products can run side by side. In layer 2, each would elect an owner of its own.
+    /// Whether some Service is announced by ARP or NDP.
+    pub(super) fn uses_layer_2(&self) -> bool {
+        self.protocols().1
+    }
+
+    /// Whether every node can move alone. In layer 2, each product would elect an owner of its own.
     pub(super) fn moves_by_node(&self) -> bool {
-        self.protocols() == (true, false)
+        self.protocols() == (true, false) && self.restriction().is_none()
+    }
+
+    /// Whether L2Advertisements are all that makes MetalLB announce in layer 2, as they are without legacy configuration.
+    pub(super) fn can_pause(&self) -> bool {
+        let is_legacy = |object: &DynamicObject| kind(object) == Kind::AddressPool.info().kind;
+        !self.uses_layer_2()
+            || (self.metallb_config_map().is_none() && !self.configuration.objects.iter().any(is_legacy))
+    }
+
+    /// The restriction that an earlier run has left on the L2Advertisements. If that run was interrupted, a pause counts most.
+    pub(super) fn restriction(&self) -> Option<Restriction> {
+        let all = self.l2_advertisements.iter().filter_map(Restriction::of);
+        all.max_by_key(|restriction| *restriction == Restriction::Paused)
     }
 
     pub(super) const fn workloads(&self, product: Product) -> &Workloads {
@@ -254,9 +287,15 @@ impl Inventory {
         }
     }
 
-    /// The pods of a product on a node, the speaker first. They are known only where there are BGP peers.
+    /// The pods of a product on a node, the speaker first.
     pub(super) fn pods_on(&self, node: &str, product: Product) -> Vec<&Pod> {
         self.workloads(product).pods.iter().filter(|pod| target_node(pod) == Some(node)).collect()
+    }
+
+    /// The pod of a product's speaker on a node.
+    pub(super) fn speaker_on(&self, node: &str, product: Product) -> Option<&Pod> {
+        let daemon_set = self.workloads(product).speaker.as_ref()?;
+        self.pods_on(node, product).into_iter().find(|pod| is_pod_of(pod, daemon_set))
     }
 
     /// Whether a speaker of ferrolb is scheduled on a node. One of MetalLB may be waiting for its ports.
@@ -398,10 +437,11 @@ impl Workloads {
     }
 
     async fn read_pods(&mut self, client: &Client) -> Result<(), Failure> {
+        self.pods.clear();
         for daemon_set in self.speaker.iter().chain(&self.frr) {
             let api = Api::<Pod>::namespaced(client.clone(), &daemon_set.namespace().unwrap_or_default());
-            let is_its = |pod: &Pod| pod.owner_references().iter().any(|owner| owner.name == daemon_set.name_any());
-            self.pods.extend(list_typed(api, &ListParams::default()).await?.into_iter().filter(is_its));
+            let pods = list_typed(api, &ListParams::default()).await?;
+            self.pods.extend(pods.into_iter().filter(|pod| is_pod_of(pod, daemon_set)));
         }
         Ok(())
     }
@@ -500,6 +540,10 @@ fn stored_version(definition: &DynamicObject) -> Option<ApiResource> {
     let version = versions.iter().find(|version| version.get("storage") == Some(&Value::Bool(true)))?;
     let gvk = GroupVersionKind::gvk(GROUP, version.get("name")?.as_str()?, text(definition, "/spec/names/kind"));
     Some(ApiResource::from_gvk_with_plural(&gvk, text(definition, "/spec/names/plural")))
+}
+
+fn is_pod_of(pod: &Pod, daemon_set: &DynamicObject) -> bool {
+    pod.owner_references().iter().any(|owner| owner.name == daemon_set.name_any())
 }
 
 /// The node of a DaemonSet's pod, as `GetTargetNodeName` of Kubernetes 1.35 finds it. A speaker is not scheduled while the other

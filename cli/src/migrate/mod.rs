@@ -3,6 +3,7 @@
 //! Only the cluster stores the progress: each run reads its state, plans the next changes, and applies them with `--apply`. An interrupted
 //! run can be repeated.
 
+mod advertisements;
 mod backup;
 mod baseline;
 mod bgp;
@@ -10,25 +11,31 @@ mod calico;
 mod checks;
 mod configuration;
 mod inventory;
+mod joint_move;
 mod label;
+mod moves;
 mod objects;
 mod plan;
 mod release;
 mod removal;
 mod restore;
+mod rollback;
 mod wait;
 
 use std::time::Duration;
 
+use advertisements::Restriction;
 use baseline::Baseline;
 use clap::{Args, Subcommand};
 use inventory::Inventory;
+use joint_move::JointMove;
 use k8s_openapi::api::core::v1::Node;
 use kube::{Client, ResourceExt};
 use label::Product;
 pub(crate) use label::nodes_of_metallb;
 use objects::Verb;
 use plan::{Options, Plan};
+use tokio::signal::unix::{SignalKind, signal};
 use wait::wait_until;
 
 use crate::api_server::{ApiServerArgs, block_on};
@@ -65,7 +72,7 @@ pub struct Metallb {
     /// Create the pools, peers and other configuration that only the backup still has; with --apply, apply the changes.
     #[arg(long, conflicts_with_all = ["rollback", "uninstall", "node", "allow_gaps"])]
     restore: bool,
-    /// Continue even if routers lose routes, such as those of a Service that only one node advertises.
+    /// Continue even if routers lose routes, such as those of an FRRConfiguration.
     #[arg(long, visible_alias = "without-bgp")]
     allow_gaps: bool,
     /// Move only this node. Possible where Services use only BGP.
@@ -110,7 +117,8 @@ impl Metallb {
             Box::pin(restore::await_deletions(client, Duration::from_secs(self.timeout))).await?;
         }
         let mut inventory = Inventory::read(client, namespace).await?;
-        if self.apply && !self.restore && inventory.metallb.daemon_sets().any(label::is_confined) {
+        let is_paused = inventory.restriction() == Some(Restriction::Paused);
+        if self.apply && !self.restore && !is_paused && inventory.metallb.daemon_sets().any(label::is_confined) {
             Box::pin(self.await_earlier_moves(client, &inventory.namespace)).await?;
             inventory = Inventory::read(client, namespace).await?;
         }
@@ -158,8 +166,16 @@ impl Metallb {
             if plan.removals.clone().next() == Some(index) {
                 self.verify(client, &inventory.namespace, &before).await?;
             }
+            if plan.first_restore == Some(index) {
+                let now = Inventory::read(client, Some(&inventory.namespace)).await?;
+                Box::pin(rollback::keep_pods(client, &now)).await?;
+            }
             if plan.moves.contains(&index) {
                 Box::pin(self.move_node(client, &inventory.namespace, &change.object.name_any())).await?;
+            } else if plan.joint_move.contains(&index) {
+                if index == plan.joint_move.start {
+                    Box::pin(self.move_together(client, &inventory.namespace, &plan.joint_nodes())).await?;
+                }
             } else {
                 change.apply(client).await?;
                 remark(format_args!("{}: done", objects::display_name(&change.object)));
@@ -214,9 +230,9 @@ impl Metallb {
         } else if self.uninstall {
             Box::pin(removal::plan(client, inventory, &options)).await
         } else if self.rollback {
-            Plan::rollback(inventory, &options)
+            rollback::plan(inventory, &options)
         } else {
-            Plan::forward(inventory, &options)
+            moves::forward(inventory, &options)
         }?;
 
         if let Some(name) = inventory.ferrolb.release_name().filter(|name| !self.rollback && **name != self.release) {
@@ -235,7 +251,7 @@ impl Metallb {
             } else if !inventory.moves_by_node() || inventory.ferrolb.speaker.is_none() {
                 plan.problems
                     .push("--node needs ferrolb installed, and Services that use only BGP; leave it out".to_owned());
-            } else if inventory.metallb.speaker.as_ref().is_none_or(plan::is_stopped) {
+            } else if inventory.metallb.speaker.as_ref().is_none_or(label::is_stopped) {
                 plan.problems.push("--node: MetalLB's speakers are stopped on all nodes; leave it out".to_owned());
             }
         }
@@ -250,11 +266,17 @@ impl Metallb {
             plan.problems.extend(self.unmoved(client, inventory).await?);
         }
 
+        if !plan.joint_move.is_empty() && inventory.uses_layer_2() {
+            let groups = Box::pin(bgp::groups(client, inventory, &plan.joint_nodes())).await?;
+            plan.notes.push(joint_move::note(inventory, self.target(), groups.len()));
+        }
+
         let mut losses = bgp::rejected_by_metallb(inventory);
         if !self.rollback {
             plan.notes.append(&mut losses);
         }
-        let has_sessions = if self.rollback { !plan.moves.is_empty() } else { !plan::has_no_node(inventory) };
+        let is_moving = !plan.moves.is_empty() || !plan.joint_move.is_empty();
+        let has_sessions = if self.rollback { is_moving } else { !plan::has_no_node(inventory) };
         if has_sessions && !inventory.configuration.resources.bgp_peers.is_empty() {
             losses.extend(Box::pin(bgp::check(client, inventory, self.target(), options.node, &mut plan.notes)).await?);
         }
@@ -270,9 +292,24 @@ impl Metallb {
         let inventory = Inventory::read(client, Some(namespace)).await?;
         let Some(node) = inventory.nodes.iter().find(|node| node.name_any() == name) else { return Ok(()) };
         let timeout = Duration::from_secs(self.timeout);
-        bgp::Move { client, namespace, node, to: self.target(), allows_gaps: self.allow_gaps, timeout }
-            .run(&inventory)
-            .await
+        bgp::Move { client, namespace, node, to: self.target(), allows_gaps: self.allow_gaps, timeout }.run().await
+    }
+
+    async fn move_together(&self, client: &Client, namespace: &str, nodes: &[String]) -> Result<(), Failure> {
+        let inventory = Inventory::read(client, Some(namespace)).await?;
+        let joint_move = JointMove { client, inventory, to: self.target(), timeout: Duration::from_secs(self.timeout) };
+
+        // Ctrl-C or a closed terminal must not leave layer 2 paused, so these signals end the program only afterwards.
+        let signals = [SignalKind::interrupt(), SignalKind::hangup(), SignalKind::terminate()].map(signal);
+        let result = joint_move.run(nodes).await;
+        for mut signal in signals.into_iter().flatten() {
+            tokio::spawn(async move {
+                signal.recv().await;
+                remark(format_args!("interrupted; repeat the command to go on"));
+                std::process::exit(1);
+            });
+        }
+        result
     }
 
     /// Waits until every check succeeds, at most `--timeout`.

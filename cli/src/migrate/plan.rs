@@ -12,14 +12,11 @@ use serde_json::{Value, json};
 
 use super::backup;
 use super::inventory::{Inventory, WEBHOOK_CONFIGURATION, WEBHOOK_SERVICE, Workloads};
-use super::label::{LABEL, Product, confine, is_confined, needs_label};
+use super::label::{LABEL, Product, confine, is_confined, is_stopped};
 use super::objects::{Change, Verb, display_name, flag, is_same, kind, number, text};
 use super::release::managed_by_helm;
 use crate::output::{Failure, Printer, table};
 
-/// Label that no node has. As a node selector it stops MetalLB's speakers on all nodes.
-const STOPPED_LABEL: &str = "ferrolb.io/in-place-of-metallb";
-const RESTORE: &str = "ferrolb migrate metallb --restore --apply";
 /// Name of the Secret with the webhook certificate, the same in MetalLB and ferrolb.
 const WEBHOOK_SECRET: &str = "metallb-webhook-cert";
 
@@ -41,9 +38,15 @@ pub(super) struct Plan {
     /// The indexes of the changes that replace a node's speaker. Each is verified before the next one.
     #[serde(skip)]
     pub(super) moves: Range<usize>,
+    /// The indexes of the changes that replace the speakers of several nodes together, while layer 2 pauses.
+    #[serde(skip)]
+    pub(super) joint_move: Range<usize>,
     /// The indexes of the changes that remove MetalLB. ferrolb is verified before the first one.
     #[serde(skip)]
     pub(super) removals: Range<usize>,
+    /// The index of the first change that restores an object from the backup. MetalLB's pods are marked as current before it.
+    #[serde(skip)]
+    pub(super) first_restore: Option<usize>,
     pub(super) problems: Vec<String>,
     /// Remarks that block nothing.
     pub(super) notes: Vec<String>,
@@ -52,156 +55,82 @@ pub(super) struct Plan {
 }
 
 impl Options<'_> {
-    fn selects(&self, node: &Node) -> bool {
+    pub(super) fn selects(&self, node: &Node) -> bool {
         self.node.is_none_or(|only| only == node.name_any())
+    }
+
+    /// The command line of a further step, as the user types it.
+    pub(super) fn command(&self, flags: &str) -> String {
+        let release = if self.release == "ferrolb" { String::new() } else { format!(" --release {}", self.release) };
+        format!("kubectl ferrolb migrate metallb{release} {flags}")
     }
 }
 
 // === impl Plan ===
 
 impl Plan {
-    /// The next changes towards ferrolb.
+    /// The next changes towards ferrolb, without those of the nodes.
     pub(super) fn forward(inventory: &Inventory, options: &Options<'_>) -> Result<Self, Failure> {
         let changes = changes(inventory, options)?;
-        let mut plan = Self::new(inventory, problems(inventory), changes, next(inventory, options));
-        plan.replace_speakers(inventory, options);
+        let mut plan = Self::new(inventory, problems(inventory, options), changes, next(inventory, options));
         if inventory.metallb.any().is_some() {
-            plan.problems.splice(..0, loss(inventory));
+            plan.problems.splice(..0, loss(inventory, options));
         } else if !inventory.lost().is_empty() {
-            plan.notes.extend(loss(inventory));
-            plan.next = format!("{RESTORE}, unless you have deleted those objects on purpose");
+            plan.notes.extend(loss(inventory, options));
+            plan.next = options.command("--restore --apply, unless you have deleted those objects on purpose");
         }
         Ok(plan)
     }
 
-    fn replace_speakers(&mut self, inventory: &Inventory, options: &Options<'_>) {
+    /// Adds the changes that prepare the nodes, and returns those that move to ferrolb now.
+    pub(super) fn prepare_nodes<'a>(&mut self, inventory: &'a Inventory, options: &Options<'_>) -> Vec<&'a Node> {
         let Inventory { metallb, ferrolb, nodes, .. } = inventory;
         let is_running = metallb.speaker.as_ref().is_some_and(|speaker| !is_stopped(speaker));
         let is_whole = is_running && !metallb.daemon_sets().any(is_confined);
-        let by_node = is_running && inventory.moves_by_node();
         // An upgrade of MetalLB can undo the confinement of its speakers. A node that has moved stays with ferrolb.
         let has_moved = |node: &Node| inventory.runs_ferrolb(&node.name_any());
-        if is_whole && (ferrolb.speaker.is_none() || by_node) {
+        if is_whole {
             let unmoved: Vec<Node> = nodes.iter().filter(|node| !has_moved(node)).cloned().collect();
             self.changes.extend(
                 Product::Metallb.take_all(&unmoved, &format!("label with {LABEL}, so that ferrolb's speaker waits")),
             );
         }
         if ferrolb.speaker.is_none() {
-            return;
+            return Vec::new();
         }
 
-        if by_node {
+        if is_running {
             self.changes.extend(metallb.daemon_sets().filter(|object| !is_confined(object)).map(confine));
-            let mut remaining: Vec<_> = nodes
-                .iter()
-                .filter(|node| (is_whole && !has_moved(node)) || Product::of(node) == Product::Metallb)
-                .collect();
-            let moving = remaining.extract_if(.., |node| options.selects(node));
-            self.add_moves(
-                moving,
-                Product::Ferrolb,
-                "MetalLB's speaker stops, and ferrolb's advertises the same routes",
-            );
-            if !remaining.is_empty() {
-                "ferrolb migrate metallb --apply, for the other nodes".clone_into(&mut self.next);
-            }
-            return;
         }
-
-        for daemon_set in metallb.daemon_sets().filter(|object| !is_stopped(object)) {
-            self.changes.push(Change::new(daemon_set, "stop on all nodes", Verb::Merge(stopped())));
+        let mut remaining: Vec<_> = nodes
+            .iter()
+            .filter(|node| (is_whole && !has_moved(node)) || Product::of(node) == Product::Metallb)
+            .collect();
+        let moving: Vec<_> = remaining.extract_if(.., |node| options.selects(node)).collect();
+        if !remaining.is_empty() {
+            self.next = options.command("--apply, for the other nodes");
         }
-        self.changes.extend(Product::Ferrolb.take_all(nodes, "remove the label, so that ferrolb's speaker starts"));
-    }
-
-    fn add_moves<'a>(&mut self, nodes: impl Iterator<Item = &'a Node>, to: Product, what: &str) {
-        let first = self.changes.len();
-        self.changes.extend(nodes.map(|node| to.take(node, what)));
-        self.moves = first..self.changes.len();
-    }
-
-    /// The moves back to MetalLB, while ferrolb is still installed.
-    fn return_nodes(inventory: &Inventory, options: &Options<'_>) -> Self {
-        let again = "ferrolb migrate metallb --rollback --apply";
-        let mut remaining: Vec<_> =
-            inventory.nodes.iter().filter(|node| Product::of(node) == Product::Ferrolb).collect();
-        let mut plan = Self::new(inventory, Vec::new(), Vec::new(), format!("{again}, for the other nodes"));
-        let moving = remaining.extract_if(.., |node| options.selects(node));
-        plan.add_moves(moving, Product::Metallb, "ferrolb's speaker stops, and MetalLB's advertises the same routes");
-        if remaining.is_empty() {
-            plan.next = format!(
-                "helm uninstall {} --namespace {} --wait, then again: {again}",
-                options.release, inventory.namespace
-            );
-        }
-        plan
-    }
-
-    /// Replaces the pods that were created during the migration. A rolling update would not wait for their sessions.
-    fn replace_confined_pods(&mut self, inventory: &Inventory, originals: &[DynamicObject]) {
-        if !inventory.metallb.pods.iter().any(needs_label) {
-            return;
-        }
-
-        for original in originals {
-            let mut object = original.clone();
-            if let Some(strategy) = object.data.pointer_mut("/spec/updateStrategy") {
-                *strategy = json!({ "type": "OnDelete" });
-            }
-            self.changes.push(Change::new(&object, "restore the template of its pods", Verb::Put));
-        }
-        let has_such_pod =
-            |node: &&Node| inventory.pods_on(&node.name_any(), Product::Metallb).into_iter().any(needs_label);
-        self.add_moves(
-            inventory.nodes.iter().filter(has_such_pod),
-            Product::Metallb,
-            "restart MetalLB's speaker with that template",
-        );
-    }
-
-    /// The changes that restore the state before the first change.
-    ///
-    /// # Errors
-    /// There is no backup.
-    pub(super) fn rollback(inventory: &Inventory, options: &Options<'_>) -> Result<Self, Failure> {
-        let namespace = &inventory.namespace;
-        let backup = inventory.required_backup()?;
-        let can_return =
-            inventory.metallb.speaker.as_ref().is_some_and(|speaker| is_confined(speaker) && !is_stopped(speaker));
-        if can_return && inventory.moves_by_node() && inventory.ferrolb.speaker.is_some() {
-            return Ok(Self::return_nodes(inventory, options));
-        }
-
-        // The rollback deletes the backup.
-        let mut problems = Vec::from_iter(loss(inventory));
-        if inventory.ferrolb.any().is_some() {
-            problems.push(format!(
-                "ferrolb is installed and has the ports and webhooks of MetalLB; first: helm uninstall {} --namespace {namespace} --wait",
-                options.release
-            ));
-        }
-        if inventory.metallb.any().is_none() {
-            problems.push("MetalLB is not installed; install it again".to_owned());
-        }
-
-        let speaker = inventory.metallb.speaker.as_ref().map_or_default(ResourceExt::name_any);
-        let next = format!("kubectl --namespace {namespace} rollout status daemonset/{speaker}");
-        let restore = |object: &DynamicObject| Change::new(object, "restore from the backup", Verb::Put);
-        let is_daemon_set =
-            |object: &DynamicObject| object.types.as_ref().is_some_and(|types| types.kind == "DaemonSet");
-        let (daemon_sets, others): (Vec<_>, Vec<_>) = backup.objects.iter().cloned().partition(is_daemon_set);
-
-        let mut plan = Self::new(inventory, problems, others.iter().map(restore).collect(), next);
-        plan.replace_confined_pods(inventory, &daemon_sets);
-        plan.changes.extend(daemon_sets.iter().map(restore));
-        plan.changes.extend(Product::Ferrolb.take_all(&inventory.nodes, &format!("remove the label {LABEL}")));
-        plan.changes.extend(backup.changes(namespace, "delete the backup", &Verb::Delete)?);
-        Ok(plan)
+        moving
     }
 
     pub(super) fn new(inventory: &Inventory, problems: Vec<String>, changes: Vec<Change>, next: String) -> Self {
-        Self { found: overview(inventory), changes, moves: 0..0, removals: 0..0, problems, notes: Vec::new(), next }
+        Self {
+            found: overview(inventory),
+            changes,
+            moves: 0..0,
+            joint_move: 0..0,
+            removals: 0..0,
+            first_restore: None,
+            problems,
+            notes: Vec::new(),
+            next,
+        }
+    }
+
+    /// The names of the nodes that move together.
+    pub(super) fn joint_nodes(&self) -> Vec<String> {
+        let objects = self.changes.get(self.joint_move.clone()).into_iter().flatten().map(|change| &change.object);
+        objects.filter(|object| kind(object) == "Node").map(ResourceExt::name_any).collect()
     }
 
     /// The plan as tables.
@@ -246,6 +175,11 @@ fn overview(inventory: &Inventory) -> Vec<(&'static str, String)> {
     };
     let Inventory { namespace, metallb, ferrolb, baseline, .. } = inventory;
     let addresses = baseline.addresses.values().map(Vec::len).sum::<usize>();
+    let order = match (inventory.advertises(), inventory.moves_by_node()) {
+        (_, true) => "one at a time",
+        (true, false) => "one at a time, then the owners of layer 2 addresses together",
+        (false, false) => "all at once",
+    };
     vec![
         ("namespace", namespace.clone()),
         ("MetalLB's Helm release", release),
@@ -253,29 +187,37 @@ fn overview(inventory: &Inventory) -> Vec<(&'static str, String)> {
         ("MetalLB's speakers", speaker(metallb)),
         ("ferrolb's controller", controller(ferrolb)),
         ("ferrolb's speakers", speaker(ferrolb)),
-        ("nodes move", if inventory.moves_by_node() { "one at a time" } else { "all at once" }.to_owned()),
+        ("nodes move", order.to_owned()),
         ("custom resources", baseline.resources.len().to_string()),
         ("addresses", format!("{addresses} of {} Services", baseline.addresses.len())),
     ]
 }
 
 /// The sentence about configuration that only the backup still has.
-fn loss(inventory: &Inventory) -> Option<String> {
+pub(super) fn loss(inventory: &Inventory, options: &Options<'_>) -> Option<String> {
     let lost: Vec<String> = inventory.lost().into_iter().map(display_name).collect();
-    (!lost.is_empty()).then(|| format!("only the backup still has {}; restore that with: {RESTORE}", lost.join(", ")))
+    let restore = options.command("--restore --apply");
+    (!lost.is_empty()).then(|| format!("only the backup still has {}; restore that with: {restore}", lost.join(", ")))
 }
 
 /// A problem for the namespace and for each CRD that is being deleted, and takes the configuration with it.
-pub(super) fn deletions_under_way(inventory: &Inventory) -> Vec<String> {
+pub(super) fn deletions_under_way(inventory: &Inventory, options: &Options<'_>) -> Vec<String> {
+    let restore = options.command("--restore --apply");
     let containers = inventory.namespace_object.iter().chain(&inventory.definitions);
     containers
         .filter(|object| object.metadata.deletion_timestamp.is_some())
-        .map(|object| format!("{} is being deleted; when it is gone, run: {RESTORE}", display_name(object)))
+        .map(|object| format!("{} is being deleted; when it is gone, run: {restore}", display_name(object)))
         .collect()
 }
 
-fn problems(inventory: &Inventory) -> Vec<String> {
-    let mut problems = deletions_under_way(inventory);
+fn problems(inventory: &Inventory, options: &Options<'_>) -> Vec<String> {
+    let mut problems = deletions_under_way(inventory, options);
+    if let Some(daemon_set) = inventory.service_lb.first() {
+        problems.push(format!(
+            "{daemon_set} shows that k3s's ServiceLB runs, which overwrites the addresses of Services; start each k3s server with \
+             --disable=servicelb, and delete any DaemonSet svclb-* that remains"
+        ));
+    }
     for object in &inventory.leftovers {
         problems.push(format!(
             "{object} has legacy configuration that MetalLB ignores, and ferrolb would use it; delete it, after \
@@ -426,11 +368,6 @@ fn contains(whole: &Value, part: &Value) -> bool {
     whole == part
 }
 
-/// The part of a DaemonSet that stops its pods on all nodes.
-fn stopped() -> Value {
-    json!({ "spec": { "template": { "spec": { "nodeSelector": { STOPPED_LABEL: "true" } } } } })
-}
-
 /// Whether MetalLB's speakers may run on no node.
 pub(super) fn has_no_node(inventory: &Inventory) -> bool {
     let is_unlabelled = inventory.nodes.iter().all(|node| Product::of(node) == Product::Ferrolb);
@@ -441,11 +378,6 @@ pub(super) fn has_no_node(inventory: &Inventory) -> bool {
         .is_none_or(|speaker| is_stopped(speaker) || (is_confined(speaker) && is_unlabelled))
 }
 
-/// Whether a migration has stopped these speakers.
-pub(super) fn is_stopped(speaker: &DynamicObject) -> bool {
-    contains(&speaker.data, &stopped())
-}
-
 pub(super) fn next(inventory: &Inventory, options: &Options<'_>) -> String {
     let (namespace, release) = (&inventory.namespace, options.release);
     if inventory.ferrolb.any().is_none() {
@@ -453,11 +385,12 @@ pub(super) fn next(inventory: &Inventory, options: &Options<'_>) -> String {
         let class = class.map_or_default(|class| format!(" --set loadBalancerClass={class}"));
         return format!(
             "helm install {release} charts/ferrolb --namespace {namespace} --values values.yaml{class} --wait, \
-             then again: ferrolb migrate metallb --apply"
+             then again: {}",
+            options.command("--apply")
         );
     }
     match (inventory.metallb.any(), &inventory.backup) {
-        (Some(_), _) => "ferrolb migrate metallb --uninstall --apply".to_owned(),
+        (Some(_), _) => options.command("--uninstall --apply"),
         (None, Some(_)) => backup::deletion_command(),
         (None, None) => "nothing: MetalLB is uninstalled".to_owned(),
     }

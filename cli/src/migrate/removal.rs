@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::backup;
 use super::inventory::{Inventory, WEBHOOK_CONFIGURATION, WEBHOOK_SERVICE, is_of};
 use super::label::Product;
+use super::moves;
 use super::objects::{Change, Verb, get, is_same, kind, list, resource, text};
 use super::plan::{Options, Plan, has_no_node, is_kept};
 use super::release::{Release, has_policy};
@@ -19,18 +20,18 @@ const EXCLUDED_INTERFACES: &str = "metallb-excludel2";
 
 /// The changes that protect the configuration again if necessary, and then those that remove MetalLB.
 pub(super) async fn plan(client: &Client, inventory: &Inventory, options: &Options<'_>) -> Result<Plan, Failure> {
-    let mut plan = Plan::forward(inventory, options)?;
+    let mut plan = moves::forward(inventory, options)?;
     if inventory.metallb.any().is_none() {
         return Ok(plan);
     }
     let has_moved = has_no_node(inventory) && inventory.nodes.iter().all(|node| Product::of(node) == Product::Ferrolb);
-    if inventory.ferrolb.speaker.is_none() || !has_moved {
+    if inventory.ferrolb.speaker.is_none() || !has_moved || inventory.restriction().is_some() {
         plan.changes.clear();
         plan.problems.push(
             "--uninstall: MetalLB's speakers are not stopped on all nodes; first run this command without it"
                 .to_owned(),
         );
-        "ferrolb migrate metallb --apply".clone_into(&mut plan.next);
+        plan.next = options.command("--apply");
         return Ok(plan);
     }
 

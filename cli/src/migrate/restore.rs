@@ -48,9 +48,9 @@ pub(super) fn plan(inventory: &Inventory, options: &Options<'_>) -> Result<Plan,
     changes.extend(inventory.missing().into_iter().map(create));
     changes.extend(webhooks);
 
-    let mut plan = Plan::new(inventory, deletions_under_way(inventory), changes, next(inventory, options));
+    let mut plan = Plan::new(inventory, deletions_under_way(inventory, options), changes, next(inventory, options));
     if inventory.metallb.any().is_some() {
-        "ferrolb migrate metallb".clone_into(&mut plan.next);
+        options.command("").trim_end().clone_into(&mut plan.next);
     } else if inventory.ferrolb.any().is_some() {
         plan.next = format!("ferrolb status, and if that shows no fault: {}", backup::deletion_command());
     }

@@ -23,6 +23,22 @@ pub(super) async fn apply(client: &Client, changes: &[Change]) -> Result<(), Fai
 /// Repeats a check until it finds nothing missing. After `limit`, returns what is still missing, [`indented`].
 pub(super) async fn wait_until(
     limit: Duration,
+    check: impl AsyncFnMut() -> Result<Vec<String>, Failure>,
+) -> Result<(), String> {
+    repeat(limit, CHECK_INTERVAL, check).await
+}
+
+/// Like [`wait_until`], for a time in which clients wait too.
+pub(super) async fn wait_often_until(
+    limit: Duration,
+    check: impl AsyncFnMut() -> Result<Vec<String>, Failure>,
+) -> Result<(), String> {
+    repeat(limit, CHECK_INTERVAL / 5, check).await
+}
+
+async fn repeat(
+    limit: Duration,
+    interval: Duration,
     mut check: impl AsyncFnMut() -> Result<Vec<String>, Failure>,
 ) -> Result<(), String> {
     let began = clock();
@@ -38,7 +54,7 @@ pub(super) async fn wait_until(
         if began.elapsed() > limit {
             return Err(indented(&missing));
         }
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        tokio::time::sleep(interval).await;
     }
 }
 

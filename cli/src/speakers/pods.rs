@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use ferrolb_api::DEFAULT_NAMESPACE;
-use k8s_openapi::api::core::v1::{Container, Pod};
+use ferrolb_api::labels::LEFT_TO_METALLB;
+use k8s_openapi::api::core::v1::{Container, Node, Pod};
 use kube::api::{Api, ListParams};
 use kube::{Client, ResourceExt};
 
@@ -67,6 +68,10 @@ pub(crate) async fn find(
     let place = namespace.map_or("any namespace".to_owned(), |namespace| format!("namespace {namespace}"));
     match namespaces.len() {
         1 => Ok(speakers),
+        0 if awaits_migration(client).await => Err(Failure::Failed(
+            "the nodes are left to MetalLB, so ferrolb has no speaker yet; `kubectl ferrolb migrate metallb` prints the next step"
+                .to_owned(),
+        )),
         0 => Err(Failure::Failed(format!(
             "there is no speaker pod in {place} (labels {}); install ferrolb with its Helm chart, or locate its speakers with \
              --namespace and --selector. If it is installed, `kubectl describe daemonset` in its namespace says why there are no pods",
@@ -77,6 +82,15 @@ pub(crate) async fn find(
             Err(Failure::BadInput(format!("speakers run in namespaces {names}; choose one with --namespace")))
         }
     }
+}
+
+/// Whether a migration keeps ferrolb's speakers off all nodes.
+async fn awaits_migration(client: &Client) -> bool {
+    let nodes = Api::<Node>::all(client.clone());
+    let count = async |selector: &str| {
+        nodes.list_metadata(&ListParams::default().labels(selector).limit(1)).await.map(|list| list.items.len()).ok()
+    };
+    count(LEFT_TO_METALLB).await == Some(1) && count(&format!("!{LEFT_TO_METALLB}")).await == Some(0)
 }
 
 /// Lists pods. Without a namespace: in all namespaces if that is allowed, else in those where speakers usually are.

@@ -137,6 +137,20 @@ fn the_key_of_an_installation_of_metallb_is_mounted_where_its_flag_says() {
 }
 
 #[test]
+fn a_copy_of_metallbs_values_gives_the_defaults() {
+    let Some(helm) = helm() else { return };
+    let values = format!("{}/values.yaml", ferrolb_lab::apiserver::metallb_chart().unwrap());
+    let chart = repository("charts/ferrolb");
+    let render = |more: &[&str]| helm.run(&[&["template", "ferrolb", chart.to_str().unwrap()], more].concat()).unwrap();
+    let copy = ["--values", &values, "--set=controller.image.repository=,speaker.image.repository="];
+    assert!(render(&copy) == render(&[]));
+
+    let edited =
+        render(&[&copy[..], &["--set=speaker.gratuitousARPInterval=0,speaker.priorityClassName=own"]].concat());
+    assert!(edited.contains("--gratuitous-arp-interval=0") && edited.contains("priorityClassName: own"));
+}
+
+#[test]
 fn speakers_that_keep_no_connections_have_net_raw_alone() {
     let Some(helm) = helm() else { return };
     let rendered = helm.template(&[], &["speaker.keepConnections=false"]).unwrap();

@@ -5,6 +5,7 @@
 
 mod bgp;
 mod calico;
+mod cautious;
 mod chaos;
 mod checks;
 mod cni;

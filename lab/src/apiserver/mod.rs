@@ -49,7 +49,8 @@ pub(crate) use self::folder::remove_after_stdin;
 pub use self::process::Process;
 pub(crate) use self::process::become_tethered;
 pub use self::programs::{
-    available, cluster_programs, conformance, flannel, helm, helm4, kube_router, metallb, metallb_chart, traefik,
+    available, cluster_programs, conformance, flannel, frr_k8s_image, helm, helm4, kube_router, metallb, metallb_chart,
+    minor_version, traefik,
 };
 pub(crate) use self::readiness::get;
 pub use self::webhooks::{call_conversion_at, call_webhooks_at, loopback_service};

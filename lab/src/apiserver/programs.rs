@@ -28,6 +28,19 @@ pub fn cluster_programs() -> Result<Option<PathBuf>, Error> {
     get(&["cluster"], "no cluster")
 }
 
+/// The minor version of the Kubernetes in a folder of programs, such as 34.
+///
+/// # Errors
+/// `kube-apiserver --version` does not print it.
+pub fn minor_version(programs: &Path) -> Result<u32, Error> {
+    let output = Command::new(programs.join("kube-apiserver")).arg("--version").output();
+    let text = String::from_utf8_lossy(&output.map_err(system("run kube-apiserver"))?.stdout).into_owned();
+    match text.split('.').nth(1).map(str::parse) {
+        Some(Ok(minor)) => Ok(minor),
+        Some(Err(_)) | None => Err(Error::Refused { reason: format!("kube-apiserver --version prints {text:?}") }),
+    }
+}
+
 /// The program `helm`, in the same way.
 ///
 /// # Errors
@@ -84,25 +97,23 @@ pub fn conformance() -> Result<Option<PathBuf>, Error> {
     get(&["conformance"], "no conformance tests")
 }
 
-/// The chart that installs MetalLB: the folder or archive that `FERROLB_METALLB_CHART` names, else `lab/metallb-chart`.
+/// The folder with MetalLB's chart, as it was released, in the same way.
 ///
 /// # Errors
-/// [`Error::Refused`] when the variable is not the absolute path of something that exists.
+/// [`Error::Refused`] when the script fails, or Go is missing.
 pub fn metallb_chart() -> Result<String, Error> {
-    let chart = std::env::var_os("FERROLB_METALLB_CHART").unwrap_or_default();
-    if chart.is_empty() {
-        return Ok(concat!(env!("CARGO_MANIFEST_DIR"), "/metallb-chart").to_owned());
+    match get(&["metallb-chart"], "no chart of MetalLB")? {
+        Some(folder) => Ok(folder.display().to_string()),
+        None => Err(Error::Refused { reason: "MetalLB's chart comes from its Go module: install Go".to_owned() }),
     }
+}
 
-    // Tests do not run in the user's folder, and Helm takes a path that does not exist for the name of a repository.
-    let path = Path::new(&chart);
-    match path.to_str() {
-        Some(chart) if path.is_absolute() && path.exists() => Ok(chart.to_owned()),
-        Some(_) | None => {
-            let expected = "the absolute path of a chart's folder or archive";
-            Err(Error::Refused { reason: format!("FERROLB_METALLB_CHART: {} is not {expected}", path.display()) })
-        }
-    }
+/// The archive of the image `frr-k8s:test`, which has FRR-K8s and FRR, in the same way.
+///
+/// # Errors
+/// [`Error::Refused`] when the build fails: that is no reason to skip.
+pub fn frr_k8s_image() -> Result<Option<PathBuf>, Error> {
+    Ok(get(&["frr-k8s"], "no FRR-K8s, which also needs Debian's archive")?.map(|folder| folder.join("image.tar")))
 }
 
 fn get(what: &[&str], without: &str) -> Result<Option<PathBuf>, Error> {

@@ -4,6 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
 use super::cgroups::node_cgroup;
+use super::configuration::CONTAINERD_SOCKET;
 use super::{ProxyMode, Setup, folder, machine_folder};
 use crate::apiserver;
 use crate::layout::{Family, Host, Layout, POD_NETWORKS};
@@ -35,8 +36,10 @@ pub(crate) fn control_plane(setup: &Setup, layout: &Layout, address: SocketAddr)
         let begin = ["env".to_owned(), format!("--chdir={}", folder().display()), program(name)];
         (name, begin.into_iter().chain(arguments).collect())
     };
-    let first =
-        vec![in_folder("etcd", apiserver::etcd()), in_folder("kube-apiserver", api_server(layout.family(), address))];
+    let first = vec![
+        in_folder("etcd", apiserver::etcd()),
+        in_folder("kube-apiserver", api_server(setup, layout.family(), address)),
+    ];
     let second = vec![
         in_folder("kube-controller-manager", controller_manager(layout.family())),
         in_folder("kube-scheduler", scheduler()),
@@ -44,11 +47,13 @@ pub(crate) fn control_plane(setup: &Setup, layout: &Layout, address: SocketAddr)
     [first, second]
 }
 
-fn api_server(family: Family, address: SocketAddr) -> Vec<String> {
+fn api_server(setup: &Setup, family: Family, address: SocketAddr) -> Vec<String> {
     let mut arguments = apiserver::api_server(address, address.ip(), &service_ranges(family));
     // With such a policy, tests give pods their users as OpenShift does.
-    arguments.push("--feature-gates=MutatingAdmissionPolicy=true".to_owned());
-    arguments.push("--runtime-config=admissionregistration.k8s.io/v1beta1=true".to_owned());
+    if setup.minor_version >= 34 {
+        arguments.push("--feature-gates=MutatingAdmissionPolicy=true".to_owned());
+        arguments.push("--runtime-config=admissionregistration.k8s.io/v1beta1=true".to_owned());
+    }
     let client = KUBELET_CLIENT;
     arguments.extend([
         "--enable-admission-plugins=NodeRestriction".to_owned(),
@@ -113,6 +118,8 @@ pub(super) fn kubelet(program: &Path, node: &str, addresses: &[IpAddr], configur
         format!("--kubeconfig={}", apiserver::kubeconfig(&folder(), node).display()),
         format!("--hostname-override={node}"),
         format!("--node-ip={}", addresses.join(",")),
+        // Before 1.27, the configuration file has no field for it.
+        format!("--container-runtime-endpoint=unix://{CONTAINERD_SOCKET}"),
         "--cert-dir=/var/lib/kubelet/pki".to_owned(),
     ]
     .to_vec()

@@ -62,7 +62,6 @@ pub(super) fn kubelet(cgroup: &str) -> Value {
         "failCgroupV1": false,
         "failSwapOn": false,
         "localStorageCapacityIsolation": false,
-        "containerRuntimeEndpoint": format!("unix://{CONTAINERD_SOCKET}"),
         // Resource pressure on the lab's machine must neither evict pods nor remove images.
         "evictionHard": {
             "memory.available": "0%", "nodefs.available": "0%", "nodefs.inodesFree": "0%", "imagefs.available": "0%",

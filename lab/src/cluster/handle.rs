@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::configuration::NETWORK_FOLDER;
 use super::tools::successful;
-use super::{KindMode, ProxyMode, helm, kind, kubectl, machine_folder, query};
+use super::{KindMode, MetalLbMode, ProxyMode, helm, kind, kubectl, machine_folder, query};
 use crate::clock;
 use crate::error::{Error, system};
 use crate::lab::Lab;
@@ -58,9 +58,9 @@ pub struct Options {
     /// Archive with the image of ferrolb, as `make image` writes it; default: made of the binaries where `lab` is.
     #[arg(long)]
     pub image: Option<PathBuf>,
-    /// Put MetalLB's images on the nodes, too: `metallb-controller:test` and `metallb-speaker:test`.
-    #[arg(long)]
-    pub metallb: bool,
+    /// Put MetalLB's images for this mode on the nodes, too: `metallb-controller:test`, `metallb-speaker:test` and `frr-k8s:test`.
+    #[arg(long, value_enum, value_name = "MODE", num_args = 0..=1, default_missing_value = "native")]
+    pub metallb: Option<MetalLbMode>,
     /// Run Flannel in VXLAN mode as the pod network.
     #[arg(long, conflicts_with = "kind")]
     pub flannel: bool,
@@ -98,7 +98,7 @@ impl Default for Options {
             routers: Vec::new(),
             fabric: None,
             image: None,
-            metallb: false,
+            metallb: None,
             flannel: false,
             kind: None,
             binaries: None,

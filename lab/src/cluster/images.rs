@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -37,6 +38,9 @@ pub(crate) fn write(setup: &Setup, folder: &Path) -> Result<(), Error> {
             let (file, name) = (format!("metallb-{program}.tar"), format!("metallb-{program}:test"));
             write_image(folder, &file, &name, &[(program, &metallb.join(program))], None)?;
         }
+    }
+    if let Some(image) = &setup.frr_k8s {
+        symlink(image, folder.join("frr-k8s.tar")).map_err(system(format!("link {}", image.display())))?;
     }
     if let Some(image) = &setup.image {
         let target = folder.join("ferrolb.tar");

@@ -1,49 +1,74 @@
 //! MetalLB on a cluster that was started with [`Options::metallb`](super::Options::metallb).
 
+use serde::{Deserialize, Serialize};
+
 use super::Cluster;
 use crate::apiserver;
 use crate::error::Error;
 
 /// Namespace in which MetalLB is installed.
 pub const METALLB_NAMESPACE: &str = "metallb-system";
-/// Label of MetalLB's controller.
-const CONTROLLER: &str = "app.kubernetes.io/component=controller";
-/// Values of MetalLB's chart: the lab's images, and no FRR, which layer 2 does not need.
+/// Label of the pods that serve the webhooks of MetalLB and of FRR-K8s.
+const WEBHOOK_SERVERS: &str = "app.kubernetes.io/component in (controller,statuscleaner)";
+/// Values of MetalLB's chart for the lab's images.
 const VALUES: &str = "\
 controller: {image: {repository: metallb-controller, tag: test, pullPolicy: Never}, command: /usr/local/bin/controller}
 speaker:
   image: {repository: metallb-speaker, tag: test, pullPolicy: Never}
   command: /usr/local/bin/speaker
-  securityContext: {runAsUser: 0}
-frrk8s: {enabled: false}
+frr-k8s:
+  frrk8s:
+    image: {repository: frr-k8s, tag: test}
+    frr: {image: {repository: frr-k8s, tag: test}}
 ";
 
+/// MetalLB's implementation of BGP.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+pub enum MetalLbMode {
+    /// BGP in the speaker, without BFD.
+    Native,
+    /// The default of its chart: FRR, in the pods of FRR-K8s.
+    FrrK8s,
+}
+
 impl Cluster {
-    /// Installs [`apiserver::metallb_chart`] as the release `metallb`, waits for its pods, and applies its custom resources.
+    /// Installs or upgrades [`apiserver::metallb_chart`] as the release `metallb`, waits for its pods, and applies its custom resources.
     ///
     /// # Errors
     /// As [`helm`](Self::helm), and as [`apply`](Self::apply) when MetalLB's webhook does not accept the resources in time.
-    pub fn install_metallb(&self, resources: &str) -> Result<(), Error> {
+    pub fn install_metallb(&self, mode: MetalLbMode, resources: &str) -> Result<(), Error> {
         let chart = apiserver::metallb_chart()?;
-        let mut arguments = vec!["install", "metallb", &chart, "--namespace", METALLB_NAMESPACE];
-        arguments.extend(["--create-namespace", "--wait", "--timeout=5m", "--values", "-"]);
+        let mut arguments = vec!["upgrade", "--install", "metallb", &chart, "--namespace", METALLB_NAMESPACE];
+        arguments.extend(["--create-namespace", "--values", "-"]);
+        if mode == MetalLbMode::Native {
+            arguments.push("--set=frrk8s.enabled=false");
+        }
         self.helm(&arguments, VALUES)?;
 
-        // The controller can be ready before it has written its certificate into the Secret. The kubelet then mounts it 60 to 90 s later,
-        // and the controller looks for it with a backoff of up to two more minutes (`ensureCertsMounted` in cert-controller 0.15.0).
-        // A changed annotation makes the kubelet mount it at once.
-        let annotate = ["annotate", "--overwrite", "pods", "--namespace", METALLB_NAMESPACE, "--selector", CONTROLLER];
+        // A webhook server writes its certificate into a Secret. The kubelet mounts that 60 to 90 s later, and the server looks for it with
+        // a backoff of up to two more minutes (`ensureCertsMounted` in cert-controller 0.16.0). A changed annotation makes the kubelet
+        // mount it at once.
+        let annotate =
+            ["annotate", "--overwrite", "pods", "--namespace", METALLB_NAMESPACE, "--selector", WEBHOOK_SERVERS];
+        let available = ["wait", "deployments", "--all", "--for=condition=Available", "--timeout=1s"];
         let mut round = 0;
         let mut refusal = None;
         let accepted = self.wait_for("MetalLB's webhook accepts the resources", |cluster| {
             round += 1;
             let annotated = cluster.kubectl(&[&annotate[..], &[&format!("round={round}")]].concat());
-            refusal = annotated.and_then(|_| cluster.apply(resources)).err();
+            let is_served = annotated.and_then(|_| cluster.kubectl(&in_namespace(&available)));
+            refusal = is_served.and_then(|_| cluster.apply(resources)).err();
             refusal.is_none().then_some(())
         });
-        match refusal {
-            Some(error) => Err(error),
-            None => accepted,
+        if let Some(error) = refusal {
+            return Err(error);
         }
+        accepted?;
+        self.kubectl(&in_namespace(&["rollout", "status", "daemonsets", "--timeout=5m"])).map(drop)
     }
+}
+
+fn in_namespace<'a>(arguments: &[&'a str]) -> Vec<&'a str> {
+    [arguments, &["--namespace", METALLB_NAMESPACE]].concat()
 }

@@ -54,7 +54,7 @@ pub use self::handle::{CHART, Cluster, NAMESPACE, Options, web};
 pub(crate) use self::images::write as write_images;
 pub use self::kind::{KindMode, export_logs};
 pub(crate) use self::machine::{Machine, be_first_process, hold};
-pub use self::metallb::METALLB_NAMESPACE;
+pub use self::metallb::{METALLB_NAMESPACE, MetalLbMode};
 pub(crate) use self::nodes::is_ready;
 pub use self::requirements::missing_requirements;
 pub use self::spare::SpareNode;
@@ -78,6 +78,8 @@ pub enum ProxyMode {
 pub(crate) struct Setup {
     /// The folder with the programs of Kubernetes.
     pub(crate) programs: PathBuf,
+    /// The minor version of those programs, such as 34.
+    pub(crate) minor_version: u32,
     /// The program `helm`.
     pub(crate) helm: PathBuf,
     /// Mode of kube-proxy.
@@ -90,6 +92,8 @@ pub(crate) struct Setup {
     pub(crate) binaries: Binaries,
     /// The folder with MetalLB's programs, if the nodes also get its images.
     pub(crate) metallb: Option<PathBuf>,
+    /// The archive with the image of FRR-K8s, if the nodes get it.
+    pub(crate) frr_k8s: Option<PathBuf>,
     /// The folder with Flannel's programs, if it is the pod network.
     pub(crate) flannel: Option<PathBuf>,
     /// Settings of kind, if its containers are the machines.

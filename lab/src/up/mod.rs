@@ -123,14 +123,18 @@ fn with_quick_moves(options: &Options) -> Options {
 fn cluster_setup(name: &str, requested: &cluster::Options, folder: &Path) -> Result<cluster::Setup, Error> {
     let image =
         requested.image.as_ref().map(|image| image.canonicalize().map_err(system(format!("find {}", image.display()))));
+    let programs = apiserver::cluster_programs()?.ok_or(Missing::Cluster)?;
+    let has_frr = requested.metallb == Some(cluster::MetalLbMode::FrrK8s);
     Ok(cluster::Setup {
-        programs: apiserver::cluster_programs()?.ok_or(Missing::Cluster)?,
+        minor_version: apiserver::minor_version(&programs)?,
+        programs,
         helm: apiserver::helm()?.ok_or(Missing::Cluster)?,
         proxy: requested.proxy,
         cgroup: cluster::unique_name(name),
         image: image.transpose()?,
         binaries: Binaries::in_folder(folder)?,
-        metallb: if requested.metallb { Some(apiserver::metallb()?.ok_or(Missing::Cluster)?) } else { None },
+        metallb: if requested.metallb.is_some() { Some(apiserver::metallb()?.ok_or(Missing::Cluster)?) } else { None },
+        frr_k8s: if has_frr { Some(apiserver::frr_k8s_image()?.ok_or(Missing::Cluster)?) } else { None },
         flannel: if requested.flannel { Some(apiserver::flannel()?.ok_or(Missing::Cluster)?) } else { None },
         kind: requested.kind.map(cluster::kind::Kind::get).transpose()?,
     })

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use ferrolb_api::EXCLUDE_LABEL;
 use ferrolb_api::labels::ANNOUNCED_BY;
 use ferrolb_fib::links::Link;
 use ferrolb_l2::IPVS_DEVICE;
@@ -77,6 +78,13 @@ fn unannounced(
         Some(program) => (
             FaultCode::AnnouncedElsewhere,
             format!("the label {ANNOUNCED_BY} of its pool leaves {address} to {program:?}"),
+        ),
+        None if *has_endpoints && node.snapshot().are_all_nodes_excluded() => (
+            FaultCode::NotAnnounced,
+            format!(
+                "no node announces {address}: all nodes are excluded, as control plane nodes are; to let them announce, run: \
+                 kubectl label nodes --all {EXCLUDE_LABEL}-"
+            ),
         ),
         None if *has_endpoints => (FaultCode::NotAnnounced, format!("no node announces {address}: {reason}")),
         None => (FaultCode::NoEndpoints, format!("no node announces {address}: {reason}")),

@@ -311,6 +311,11 @@ impl Snapshot {
         self.config.as_ref().or(self.routing_only.as_ref())
     }
 
+    /// Whether the label that control plane nodes have keeps every Node from announcing.
+    pub(crate) fn are_all_nodes_excluded(&self) -> bool {
+        !self.cluster.nodes.is_empty() && self.cluster.nodes.values().all(|node| self.is_excluded(node))
+    }
+
     /// Whether this node is the first member by name, which sends the events that concern all.
     pub(crate) fn is_first_member(&self) -> bool {
         self.view.members.keys().next() == Some(&self.me)

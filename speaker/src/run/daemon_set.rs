@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ferrolb_api::labels::LEFT_TO_METALLB;
 use ferrolb_gossip::View;
 use ferrolb_source::Cluster;
 use ferrolb_source::kubernetes::OwnDaemonSet;
@@ -29,22 +30,28 @@ pub(super) struct DaemonSet {
     first_reading: AbortOnDropHandle<()>,
     unselected: watch::Receiver<BTreeSet<String>>,
     _follower: AbortOnDropHandle<()>,
+    node_name: String,
+    cluster: watch::Receiver<Arc<Cluster>>,
 }
 
 impl DaemonSet {
     pub(super) fn follow(
         object: OwnDaemonSet,
+        node_name: &str,
         cluster: watch::Receiver<Arc<Cluster>>,
         view: watch::Receiver<Arc<View>>,
         tasks: &TaskTracker,
     ) -> Self {
         let (sender, unselected) = watch::channel(BTreeSet::new());
-        let follower = AbortOnDropHandle::new(tasks.spawn(follow_unselected(object.clone(), cluster, view, sender)));
+        let follower =
+            AbortOnDropHandle::new(tasks.spawn(follow_unselected(object.clone(), cluster.clone(), view, sender)));
         Self {
             first_reading: AbortOnDropHandle::new(tasks.spawn(annotated(object.clone()))),
             object,
             unselected,
             _follower: follower,
+            node_name: node_name.to_owned(),
+            cluster,
         }
     }
 
@@ -53,8 +60,18 @@ impl DaemonSet {
         self.unselected.borrow().clone()
     }
 
-    /// The features that no later speaker will have: the DaemonSet is certainly gone, or lacks their annotations.
+    /// The features that no later speaker will have: the node returns to MetalLB, or the DaemonSet is certainly gone, or lacks their
+    /// annotations.
     pub(super) async fn uninstalled(&self) -> Vec<&'static str> {
+        if self
+            .cluster
+            .borrow()
+            .nodes
+            .get(&self.node_name)
+            .is_some_and(|node| node.labels.get(LEFT_TO_METALLB).is_some())
+        {
+            return FEATURES.to_vec();
+        }
         if !self.first_reading.is_finished() {
             return Vec::new();
         }

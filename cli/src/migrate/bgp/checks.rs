@@ -1,5 +1,6 @@
 //! What the routers would lose, named before anything changes.
 
+use ferrolb_api::EXCLUDE_LABEL;
 use ferrolb_config::PeerEndpoint;
 use ferrolb_source::ObjectKey;
 use ipnet::IpNet;
@@ -37,12 +38,6 @@ pub(in crate::migrate) async fn check(
             list.push(format!("with ferrolb, {family}"));
         }
     }
-    if to == Product::Ferrolb && inventory.advertises() && !inventory.moves_by_node() {
-        losses.push(
-            "Services use layer 2 too, so all nodes move at once, and the routers have no path for some seconds"
-                .to_owned(),
-        );
-    }
 
     for node in &inventory.nodes {
         let name = node.name_any();
@@ -64,11 +59,21 @@ pub(in crate::migrate) async fn check(
                 to.name()
             ));
         }
-        if inventory.moves_by_node() {
-            losses.extend(speakers.last_paths(&name).await);
-        }
+        let last_paths = speakers.last_paths(&name).await;
+        losses.extend(last_paths.mendable);
+        let seconds = seconds_to_advertise(inventory, to);
+        notes.extend(last_paths.unavoidable.iter().map(|route| {
+            format!(
+                "{route}, which has no path for about {seconds} s; with externalTrafficPolicy Local, a pod on a second node avoids that"
+            )
+        }));
     }
     Ok(losses)
+}
+
+/// The usual time from a node's move until the new speaker advertises. FRR-K8s has four init containers, and reloads FRR after 3 s.
+pub(in crate::migrate) fn seconds_to_advertise(inventory: &Inventory, to: Product) -> u64 {
+    if to == Product::Metallb && mode(inventory) != Some("native") { 15 } else { 5 }
 }
 
 fn selects(daemon_set: &DynamicObject, node: &Node) -> bool {
@@ -83,6 +88,11 @@ fn selects(daemon_set: &DynamicObject, node: &Node) -> bool {
 fn unplanned(inventory: &Inventory, speakers: &Speakers<'_>, node: &str) -> Vec<String> {
     let plan = speakers.plan(node, Product::Ferrolb);
     let mut losses = Vec::new();
+    // MetalLB is not meant to advertise from an excluded node either. It does if its speaker has read a Service before its Node.
+    let is_excluded = speakers.cluster.nodes.get(node).is_some_and(|node| node.labels.get(EXCLUDE_LABEL).is_some());
+    if is_excluded && speakers.plan(node, Product::Metallb).services.is_empty() {
+        return losses;
+    }
     for status in inventory.bgp_statuses.iter().filter(|status| text(status, "/status/node") == node) {
         let key = ObjectKey::new(text(status, "/status/serviceNamespace"), text(status, "/status/serviceName"));
         let Some(service) = speakers.cluster.services.get(&key) else { continue };

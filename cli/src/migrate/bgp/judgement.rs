@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ferrolb_config::Config;
+use ferrolb_config::{Config, PeerEndpoint};
 use ipnet::IpNet;
 
 use crate::migrate::baseline::SessionBaseline;
@@ -73,20 +73,29 @@ impl Expectation<'_> {
         missing.into_values().collect()
     }
 
+    /// The planned routes that no evidence excuses.
+    pub(super) fn required(&self) -> Routes {
+        self.planned.iter().filter(|(peer, _)| !self.baseline.excuses(self.node, peer)).cloned().collect()
+    }
+
     /// The routes that routers may lose while the node moves.
     pub(super) fn at_risk(&self, now: &Observation) -> Routes {
         if let Observation::Unknown(_) = now {
-            return self.planned.iter().filter(|(peer, _)| !self.baseline.excuses(self.node, peer)).cloned().collect();
+            return self.required();
         }
         now.routes()
     }
 }
 
 /// Removes the routes that the same router also gets from another node. Each node may have a BGPPeer of its own for that router.
-pub(super) fn remove_second_paths(routes: &mut Routes, other: &Observation, config: &Config) {
-    let router = |name: &String| config.peers.get(name).map(|peer| (&peer.endpoint, &peer.vrf));
-    let second: BTreeSet<_> = other.routes().iter().map(|(peer, prefix)| (router(peer), *prefix)).collect();
-    routes.retain(|(peer, prefix)| !second.contains(&(router(peer), *prefix)));
+pub(super) fn remove_second_paths(routes: &mut Routes, other: &Routes, config: &Config) {
+    let second: BTreeSet<_> = other.iter().map(|(peer, prefix)| (router(config, peer), *prefix)).collect();
+    routes.retain(|(peer, prefix)| !second.contains(&(router(config, peer), *prefix)));
+}
+
+/// The router that a BGPPeer means.
+pub(super) fn router<'a>(config: &'a Config, peer: &str) -> Option<(&'a PeerEndpoint, &'a Option<String>)> {
+    config.peers.get(peer).map(|peer| (&peer.endpoint, &peer.vrf))
 }
 
 #[cfg(test)]
@@ -146,7 +155,7 @@ mod tests {
             Expectation { node: "a", planned: route("tor"), baseline, is_draining: false }.at_risk(&silent);
 
         for (other, left) in [(silent, 1), (advertising_to("other"), 1), (advertising_to("tor-for-b"), 0)] {
-            remove_second_paths(&mut routes, &other, &config);
+            remove_second_paths(&mut routes, &other.routes(), &config);
             assert_eq!(routes.len(), left, "{other:?}");
         }
     }

@@ -1,23 +1,24 @@
-//! The part of a migration from MetalLB that concerns BGP. Where nothing is announced in layer 2, one node moves at a time, while the
-//! routers have paths through the others.
+//! The part of a migration from MetalLB that concerns BGP. A node moves while the routers have paths through the others.
 
 mod checks;
+mod groups;
 mod judgement;
 mod routes;
 mod sessions;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Node;
 use kube::{Client, ResourceExt};
 
-pub(super) use self::checks::{check, rejected_by_metallb};
+pub(super) use self::checks::{check, rejected_by_metallb, seconds_to_advertise};
 use self::judgement::Observation;
 use self::routes::Speakers;
 use super::baseline::SessionBaseline;
 use super::inventory::Inventory;
-use super::label::{Product, needs_label};
-use super::objects::{Change, Verb, is_node_ready, reference};
+use super::label::Product;
+use super::objects::is_node_ready;
 use super::wait::wait_until;
 use crate::output::{Failure, remark};
 
@@ -72,6 +73,37 @@ pub(super) async fn unmoved(
     Ok(failures)
 }
 
+/// The groups in which nodes move during a pause of layer 2; at least one.
+pub(super) async fn groups(
+    client: &Client,
+    inventory: &Inventory,
+    nodes: &[String],
+) -> Result<Vec<Vec<String>>, Failure> {
+    // Without a pause, both products would answer ARP between two groups.
+    if nodes.is_empty() || !inventory.advertises() || !inventory.can_pause() {
+        return Ok(vec![nodes.to_vec()]);
+    }
+
+    let mut speakers = Speakers::read(client, inventory).await?;
+    let config = speakers.config.clone();
+    let mut routes = BTreeMap::new();
+    for name in inventory.nodes.iter().map(ResourceExt::name_any) {
+        let own = speakers.current(&name).await.routes();
+        routes.insert(name, own.iter().map(|(peer, prefix)| (judgement::router(&config, peer), *prefix)).collect());
+    }
+    Ok(groups::divide(nodes, &routes))
+}
+
+/// The reasons why the ready nodes of a group do not advertise their routes with a product.
+pub(super) async fn missing_routes(
+    client: &Client,
+    inventory: &Inventory,
+    group: &[String],
+    to: Product,
+) -> Result<Vec<String>, Failure> {
+    unmoved(client, inventory, to, |node| group.contains(&node.name_any())).await
+}
+
 /// The move of one node to a product.
 pub(super) struct Move<'a> {
     pub(super) client: &'a Client,
@@ -84,7 +116,7 @@ pub(super) struct Move<'a> {
 
 impl Move<'_> {
     /// Moves the node, and waits until it advertises its routes. If it does not, the node returns, but not to a ferrolb without routes.
-    pub(super) async fn run(&self, inventory: &Inventory) -> Result<(), Failure> {
+    pub(super) async fn run(&self) -> Result<(), Failure> {
         let name = self.node.name_any();
         if !is_node_ready(self.node) {
             remark(format_args!("Node {name}: not compared, because it is not ready"));
@@ -97,7 +129,7 @@ impl Move<'_> {
             let inventory = Inventory::read(self.client, Some(self.namespace)).await?;
             let mut speakers = Speakers::read(self.client, &inventory).await?;
             routes = speakers.current(&name).await.routes().len();
-            Ok(if self.allows_gaps { Vec::new() } else { speakers.last_paths(&name).await })
+            Ok(if self.allows_gaps { Vec::new() } else { speakers.last_paths(&name).await.mendable })
         };
         let checked = wait_until(self.timeout, check).await;
         checked.map_err(|reasons| {
@@ -106,11 +138,6 @@ impl Move<'_> {
 
         let from = Product::of(self.node);
         self.label(self.to).await?;
-        if from == self.to {
-            for pod in inventory.pods_on(&name, from).into_iter().filter(|pod| needs_label(pod)) {
-                Change::new(&reference(pod), "", Verb::Delete).apply(self.client).await?;
-            }
-        }
 
         let Err(missing) = self.await_routes(self.to).await else {
             tokio::time::sleep(CONVERGES_WITHIN).await;

@@ -21,7 +21,7 @@ use crate::migrate::label::Product;
 use crate::migrate::objects::{flag, list_typed};
 use crate::migrate::wait::ANSWER_TIMEOUT;
 use crate::output::Failure;
-use crate::speakers::{exec, is_ready, speaker, unavailable};
+use crate::speakers::{exec, speaker, unavailable};
 
 /// The speakers of both products at one moment.
 pub(super) struct Speakers<'a> {
@@ -31,6 +31,15 @@ pub(super) struct Speakers<'a> {
     pub(super) cluster: Arc<Cluster>,
     /// The nodes that have been asked.
     observed: BTreeMap<String, Observation>,
+}
+
+/// One sentence for each route that a router loses while a node moves.
+#[derive(Debug, Default)]
+pub(super) struct LastPaths {
+    /// Another node should advertise the route, and does not.
+    pub(super) mendable: Vec<String>,
+    /// No other node is meant to advertise the route, so any restart of this speaker has the same gap.
+    pub(super) unavoidable: Vec<String>,
 }
 
 impl<'a> Speakers<'a> {
@@ -96,32 +105,41 @@ impl<'a> Speakers<'a> {
         observation
     }
 
-    /// One sentence for each route that a router may have only from this node.
-    pub(super) async fn last_paths(&mut self, node: &str) -> Vec<String> {
+    /// The routes that a router may have only from this node.
+    pub(super) async fn last_paths(&mut self, node: &str) -> LastPaths {
         let own = self.current(node).await;
         let mut only = self.expectation(node, self.running(node)).at_risk(&own);
-        for other in self.inventory.nodes.iter().map(ResourceExt::name_any).filter(|other| other != node) {
+        let others: Vec<String> =
+            self.inventory.nodes.iter().map(ResourceExt::name_any).filter(|other| other != node).collect();
+        for other in &others {
             if only.is_empty() {
-                break;
+                return LastPaths::default();
             }
-            remove_second_paths(&mut only, &self.current(&other).await, &self.config);
+            remove_second_paths(&mut only, &self.current(other).await.routes(), &self.config);
         }
 
-        if let Observation::Unknown(reason) = own
-            && !only.is_empty()
-        {
-            return vec![format!("{node} may have the last path of a Service, and {reason}")];
+        let mut unavoidable = only.clone();
+        for other in &others {
+            remove_second_paths(
+                &mut unavoidable,
+                &self.expectation(other, self.running(other)).required(),
+                &self.config,
+            );
         }
-        let sentence = |(peer, prefix): (String, IpNet)| {
+        let sentence = |(peer, prefix): &(String, IpNet)| {
             let mut services = self.cluster.services.iter();
             let service = services.find(|(_, service)| service.ingress.iter().any(|address| prefix.contains(address)));
             let service = service.map_or_default(|(key, _)| format!(" of Service {key}"));
-            format!(
-                "only {node} advertises {prefix}{service} to BGPPeer {peer}, which would have no path while that node moves; let a \
-                 second node advertise it (check the other nodes' speakers; with externalTrafficPolicy Local, start a pod there)"
-            )
+            format!("only {node} advertises {prefix}{service} to BGPPeer {peer}")
         };
-        only.into_iter().map(sentence).collect()
+        let remedy = "although another node should too; check the other nodes' speakers and sessions";
+        let mendable = only.difference(&unavoidable).map(|route| match &own {
+            Observation::Unknown(reason) => format!("{node} may have the last path of a Service, and {reason}"),
+            Observation::Absent | Observation::Sessions(_) => format!("{}, {remedy}", sentence(route)),
+        });
+        let mut mendable: Vec<String> = mendable.collect();
+        mendable.dedup();
+        LastPaths { mendable, unavoidable: unavoidable.iter().map(sentence).collect() }
     }
 
     /// The reasons why a node has not moved to a product.
@@ -139,9 +157,12 @@ impl<'a> Speakers<'a> {
         else {
             return Observation::Absent;
         };
-        if let Some(pod) = pods.iter().find(|pod| !is_ready(pod) || pod.metadata.deletion_timestamp.is_some()) {
-            let state = unavailable(pod).unwrap_or_else(|| "is not ready".to_owned());
-            return Observation::Unknown(format!("the pod {} {state}", pod.name_any()));
+        // The sessions decide. MetalLB's pods are ready only 10 to 20 s after them.
+        for pod in &pods {
+            let is_ending = pod.metadata.deletion_timestamp.is_some();
+            if let Some(state) = unavailable(pod).or(is_ending.then(|| "is being deleted".to_owned())) {
+                return Observation::Unknown(format!("the pod {} {state}", pod.name_any()));
+            }
         }
 
         let answer = match product {

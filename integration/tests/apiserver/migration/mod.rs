@@ -317,17 +317,21 @@ async fn metallb_is_replaced_with_no_address_changed_and_no_resource_lost() {
         "two backups, controller, record, webhooks, Service, nine definitions: {plan:#}"
     );
 
-    // BGP beside layer 2 has a gap, so it is refused, and nothing is changed.
-    let peer = json!({ "myASN": 64512, "peerASN": 64513, "peerAddress": "203.0.113.1" });
-    let peer = custom("BGPPeer", "router", peer);
-    fixture.kubectl(&["delete", "validatingwebhookconfiguration", "metallb-webhook-configuration"]).await;
-    eventually("no webhook is called", async || may_create(&fixture.client, &peer).await.object()).await;
-    printed(&apply(&fixture.cluster, &peer.to_string()).await);
-    printed(&apply(&fixture.cluster, &custom("BGPAdvertisement", "router", json!({})).to_string()).await);
-    let (code, plan, complaint) = fixture.migrate(&["--apply"]).await;
+    // k3s's own load balancer would take the Services, so nothing is changed.
+    let labels = json!({ "app": "svclb" });
+    let pod = json!({ "metadata": { "labels": labels }, "spec": { "containers": [{ "name": "lb", "image": "lb" }] } });
+    let service_lb =
+        with_spec(daemon_set("svclb-first-1a2b"), json!({ "selector": { "matchLabels": labels }, "template": pod }));
+    printed(&apply(&fixture.cluster, &service_lb.to_string()).await);
+    let (code, plan, complaint) = fixture.migrate(&["--apply", "--allow-gaps"]).await;
     assert_eq!((code, complaint.as_str()), (2, "ferrolb: nothing was changed: there are problems\n"), "{plan:#}");
-    assert!(plan["problems"][0].as_str().unwrap().starts_with("Services use layer 2 too"), "{plan:#}");
-    assert_eq!(fixture.migrated(&["--without-bgp"]).await["problems"], json!([]));
+    assert!(plan["problems"][0].as_str().unwrap().contains("--disable=servicelb"), "{plan:#}");
+    fixture.kubectl(&["delete", "daemonset", "svclb-first-1a2b", "--namespace", NAMESPACE]).await;
+
+    // BGP beside layer 2 needs no flag.
+    let peer = json!({ "myASN": 64512, "peerASN": 64513, "peerAddress": "203.0.113.1" });
+    fixture.configure(&[custom("BGPPeer", "router", peer), custom("BGPAdvertisement", "router", json!({}))]).await;
+    assert_eq!(fixture.migrated(&[]).await["problems"], json!([]));
     fixture.kubectl(&["delete", "bgppeers,bgpadvertisements", "router", "--namespace", NAMESPACE]).await;
 
     // The first half: MetalLB's controller is stopped, and Helm will keep the objects that must stay.
@@ -416,9 +420,8 @@ async fn migrate_and_roll_back(helm: Option<PathBuf>) {
     assert_eq!(fixture.migrate(&["--apply"]).await.0, 1, "MetalLB's speakers are stopped, and none of ours run here");
     assert_ne!(check().await, before);
 
-    let (code, plan, _) = fixture.migrate(&["--rollback", "--apply"]).await;
-    assert_eq!(code, 2, "{plan:#}");
-    assert!(plan["problems"][0].as_str().unwrap().contains("helm uninstall ferrolb"), "{plan:#}");
+    let plan = fixture.migrated(&["--rollback"]).await;
+    assert!(plan["next"].as_str().unwrap().starts_with("helm uninstall ferrolb"), "{plan:#}");
     fixture.helm(&["uninstall", "ferrolb"]).await.unwrap();
     fixture.plans(&["--rollback"]).await;
     fixture.migrated(&["--rollback", "--apply"]).await;
@@ -518,16 +521,7 @@ async fn the_daemon_set_of_frr_k8s_gives_up_each_node_with_the_speakers_and_its_
     let Some(fixture) = Fixture::empty(apiserver::helm().unwrap()).await else { return };
     fixture.helm(&["install", "metallb", &apiserver::metallb_chart().unwrap(), "--create-namespace"]).await.unwrap();
     fixture.kubectl(&["delete", "validatingwebhookconfigurations", "--all"]).await;
-    fixture
-        .kubectl(&["set", "env", "daemonset/metallb-speaker", "METALLB_BGP_TYPE=frr-k8s", "--namespace", NAMESPACE])
-        .await;
-
-    let labels = json!({ "app.kubernetes.io/component": "frr-k8s" });
-    let pod =
-        json!({ "metadata": { "labels": labels }, "spec": { "containers": [{ "name": "frr", "image": "frr" }] } });
-    let mut frr =
-        with_spec(daemon_set("metallb-frr-k8s"), json!({ "selector": { "matchLabels": labels }, "template": pod }));
-    frr["metadata"]["labels"] = labels;
+    let frr = daemon_set("metallb-frr-k8s");
     let node = |name| json!({ "apiVersion": "v1", "kind": "Node", "metadata": { "name": name } });
     let configuration = |name| {
         let spec = json!({ "nodeSelector": { "matchLabels": { "kubernetes.io/hostname": "a" } } });
@@ -536,16 +530,8 @@ async fn the_daemon_set_of_frr_k8s_gives_up_each_node_with_the_speakers_and_its_
     let peer = custom("BGPPeer", "router", json!({ "myASN": 64512, "peerASN": 64513, "peerAddress": "203.0.113.1" }));
     eventually("no webhook is called", async || may_create(&fixture.client, &peer).await.object()).await;
     let advertisement = custom("BGPAdvertisement", "all", json!({}));
-    for object in [
-        frr.clone(),
-        node("a"),
-        node("b"),
-        pool(),
-        peer,
-        advertisement,
-        configuration("metallb-a"),
-        configuration("own"),
-    ] {
+    for object in [node("a"), node("b"), pool(), peer, advertisement, configuration("metallb-a"), configuration("own")]
+    {
         printed(&apply(&fixture.cluster, &object.to_string()).await);
     }
     let web = service("web");
@@ -570,7 +556,7 @@ async fn the_daemon_set_of_frr_k8s_gives_up_each_node_with_the_speakers_and_its_
     assert_eq!(changed(&fixture.migrated(&[]).await), ["Node b"]);
     for daemons in [&frr, &daemon_set("metallb-speaker")] {
         let pod = fixture.get(daemons).await["spec"]["template"]["spec"].take();
-        assert_eq!(pod["nodeSelector"]["ferrolb.io/left-to-metallb"], "true", "{pod}");
+        assert!(pod["affinity"].to_string().contains("ferrolb.io/left-to-metallb"), "{pod}");
     }
     let selected = fixture
         .cluster

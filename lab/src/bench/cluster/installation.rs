@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use super::{SERVICE, STEADY, VALUES};
 use crate::bench::sole_owner;
 use crate::clock;
-use crate::cluster::{Cluster, METALLB_NAMESPACE, NAMESPACE, web};
+use crate::cluster::{Cluster, METALLB_NAMESPACE, MetalLbMode, NAMESPACE, web};
 use crate::error::Error;
 use crate::pools::layer_2_pool;
 use crate::probe::ProbeOptions;
@@ -62,7 +62,7 @@ impl Product {
     pub(super) fn install(self, cluster: &Cluster) -> Result<(), Error> {
         match self {
             Self::Ferrolb => install_ferrolb(cluster, &[]),
-            Self::MetalLb => cluster.install_metallb(&layer_2_pool(METALLB_NAMESPACE, POOL)),
+            Self::MetalLb => install_metallb(cluster, MetalLbMode::Native),
         }
     }
 
@@ -86,6 +86,11 @@ impl Product {
 /// Installs or upgrades ferrolb with further flags of Helm. As with MetalLB, the network plugin provides the routes to pods.
 pub(super) fn install_ferrolb(cluster: &Cluster, flags: &[&str]) -> Result<(), Error> {
     cluster.install(VALUES, &[&["--set=routeDistribution.enabled=false"], flags].concat()).map(drop)
+}
+
+/// Installs MetalLB, or changes its mode.
+pub(super) fn install_metallb(cluster: &Cluster, mode: MetalLbMode) -> Result<(), Error> {
+    cluster.install_metallb(mode, &layer_2_pool(METALLB_NAMESPACE, POOL))
 }
 
 // === impl Installation ===

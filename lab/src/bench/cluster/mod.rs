@@ -18,7 +18,7 @@ use clap::builder::RangedU64ValueParser;
 use self::failures::{Costs, FailureOptions};
 use self::installation::{Installation, Product, install_ferrolb};
 use super::Outages;
-use crate::cluster::{Cluster, MAX_NODES, Options, ProxyMode};
+use crate::cluster::{Cluster, MAX_NODES, MetalLbMode, Options, ProxyMode};
 use crate::error::Error;
 use crate::layout::Router;
 use crate::probe::ProbeOptions;
@@ -102,12 +102,14 @@ pub(crate) fn cluster(options: &ClusterBench) -> Result<bool, Error> {
     let mut report = Report::new();
     let products: &[Product] =
         if options.metallb { &[Product::Ferrolb, Product::MetalLb] } else { &[Product::Ferrolb] };
+    let has_failures = options.parts.contains(&ClusterPart::Failures);
+    let mode = if has_failures { MetalLbMode::FrrK8s } else { MetalLbMode::Native };
     let setup = Options {
         nodes: options.nodes,
         proxy: options.proxy,
         image: options.image.clone(),
-        metallb: options.metallb,
-        routers: if options.parts.contains(&ClusterPart::Failures) { vec![Router::Frr] } else { Vec::new() },
+        metallb: options.metallb.then_some(mode),
+        routers: if has_failures { vec![Router::Frr] } else { Vec::new() },
         ..Options::default()
     };
     let cluster = Cluster::up(&setup)?;
@@ -131,7 +133,7 @@ pub(crate) fn cluster(options: &ClusterBench) -> Result<bool, Error> {
         kept &= cost::finish(&mut report, &node_costs)?;
     }
 
-    if options.parts.contains(&ClusterPart::Failures) && options.failure_options.needs_flannel() {
+    if has_failures && options.failure_options.needs_flannel() {
         let cluster = Cluster::up(&Options { flannel: true, ..setup })?;
         for product in products {
             costs.measure(&mut report, &Installation::new(&cluster, *product)?, &options.failure_options, true)?;

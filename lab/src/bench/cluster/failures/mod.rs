@@ -16,10 +16,10 @@ use clap::builder::PossibleValuesParser;
 use jiff::Timestamp;
 
 use self::failure::{Failure, ROWS};
-use super::installation::{Installation, Product};
+use super::installation::{Installation, Product, install_metallb};
 use super::{PACE, SERVICE};
 use crate::clock;
-use crate::cluster::successful;
+use crate::cluster::{MetalLbMode, successful};
 use crate::defect::Defect;
 use crate::error::{Error, system};
 use crate::lab::Probe;
@@ -106,9 +106,9 @@ impl Costs {
                 routed::wait_for_paths(installation)?;
             }
             if options.bfd || failure == Failure::CrashWithBfd {
-                // MetalLB has BFD only with FRR, which the lab's images lack.
+                // MetalLB has BFD only with FRR. This row is the last one.
                 if installation.product == Product::MetalLb {
-                    continue;
+                    install_metallb(cluster, MetalLbMode::FrrK8s)?;
                 }
                 routed::enable_bfd(installation)?;
             }

@@ -2,11 +2,12 @@
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
 
-use std::net::IpAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+mod losses;
 
-use ferrolb_lab::cluster::{Cluster, METALLB_NAMESPACE, Options, web};
+use std::net::IpAddr;
+use std::time::Instant;
+
+use ferrolb_lab::cluster::{Cluster, METALLB_NAMESPACE, MetalLbMode, Options, web};
 use ferrolb_lab::{Family, ProbeOptions, Router, apiserver};
 use serde_json::{Value, json};
 
@@ -20,7 +21,7 @@ const FERROLB: &str = "\
 image: {pullPolicy: Never}
 frrk8s: {enabled: false}
 ";
-/// The advertisements here and in [`ROUTED`] leave out the control node, whose label is not enough: a speaker of MetalLB 0.16.1 that
+/// The advertisements here and in [`ROUTED`] leave out the control node, whose label is not enough: a speaker of MetalLB 0.16.2 that
 /// reads a Service before its Node goes on announcing it (`isNodeAvailableChanged` in `speaker/main.go`).
 const RESOURCES: &str = "\
 apiVersion: metallb.io/v1beta1
@@ -48,10 +49,12 @@ struct Before {
 }
 
 fn before() -> Before {
-    let cluster = Cluster::up(&Options { family: Family::Dual, metallb: true, ..Options::default() }).unwrap();
+    let cluster =
+        Cluster::up(&Options { family: Family::Dual, metallb: Some(MetalLbMode::Native), ..Options::default() })
+            .unwrap();
     let stage = Stage::new(cluster);
     let cluster = &stage.cluster;
-    cluster.install_metallb(RESOURCES).unwrap();
+    cluster.install_metallb(MetalLbMode::Native, RESOURCES).unwrap();
     cluster.apply(&web("web", "", "  ipFamilyPolicy: RequireDualStack\n")).unwrap();
     cluster.apply(&web("fixed", ASKS, "")).unwrap();
     cluster.serve_from(&["web", "fixed"], &stage.nodes()).unwrap();
@@ -67,13 +70,13 @@ fn now() -> Instant {
     Instant::now()
 }
 
-fn helm(cluster: &Cluster, arguments: &[&str], values: &str) {
+fn helm(cluster: &Cluster, arguments: &[&str], values: &str) -> String {
     let mut line = arguments.to_vec();
     line.extend(["--namespace", NAMESPACE]);
     if !values.is_empty() {
         line.extend(["--values", "-"]);
     }
-    cluster.helm(&line, values).unwrap();
+    cluster.helm(&line, values).unwrap()
 }
 
 /// `kubectl ferrolb migrate metallb`, which has to succeed; what it would change, or has changed.
@@ -92,21 +95,15 @@ fn addresses(stage: &Stage) -> Vec<IpAddr> {
 
 /// Custom resources as they were written, and Services with what they hold.
 fn preserved_state(cluster: &Cluster) -> Vec<Value> {
-    let own = |what: &[&str]| {
-        let object = cluster.get(what).unwrap();
-        let metadata = ["uid", "labels", "annotations"].map(|field| object["metadata"][field].clone());
-        (metadata, object)
-    };
-    let resources = ["ipaddresspool", "l2advertisement"].map(|kind| {
-        let (metadata, object) = own(&[kind, "lan", "--namespace", NAMESPACE]);
-        json!([metadata, object["metadata"]["generation"], object["spec"]])
-    });
-    let services = ["web", "fixed"].map(|name| {
-        let (metadata, object) = own(&["service", name]);
-        let ingress = object["status"]["loadBalancer"]["ingress"].as_array().unwrap().iter();
-        json!([metadata, ingress.map(|one| one["ip"].clone()).collect::<Vec<Value>>()])
-    });
-    resources.into_iter().chain(services).collect()
+    let mut state = Vec::new();
+    for (kind, namespace) in [("ipaddresspools", NAMESPACE), ("l2advertisements", NAMESPACE), ("services", "default")] {
+        for object in cluster.get(&[kind, "--namespace", namespace]).unwrap()["items"].as_array().unwrap() {
+            let metadata = ["uid", "labels", "annotations"].map(|field| &object["metadata"][field]);
+            let ingress = object["status"]["loadBalancer"]["ingress"].as_array().into_iter().flatten();
+            state.push(json!([metadata, object["spec"], ingress.map(|one| &one["ip"]).collect::<Vec<_>>()]));
+        }
+    }
+    state
 }
 
 /// Waits until the client has an answer from each.
@@ -120,71 +117,25 @@ fn answered(stage: &Stage, addresses: &[IpAddr]) {
 /// Steps 2 and 3 of the documentation, in which only MetalLB announces.
 fn prepare(stage: &Stage) {
     migrate(stage, &["--apply"]);
-    helm(&stage.cluster, &["install", "ferrolb", CHART, "--wait"], FERROLB);
+    let notes = helm(&stage.cluster, &["install", "ferrolb", CHART, "--wait"], FERROLB);
     // With their priority they would push MetalLB's out of the nodes.
     let speakers = stage.cluster.get(&["daemonset", "ferrolb-speaker", "--namespace", NAMESPACE]).unwrap();
     assert_eq!(speakers["status"]["desiredNumberScheduled"], 0, "they wait for MetalLB's");
+    let status = String::from_utf8(stage.cluster.ferrolb(&["status"]).unwrap().stderr).unwrap();
+    assert!(status.contains("`kubectl ferrolb migrate metallb` prints the next step"), "{status}");
+    assert!(notes.contains("kubectl ferrolb migrate metallb --apply") && !notes.contains("add a pool"), "{notes}");
 }
 
 impl Before {
-    /// Time without an ARP reply; each request takes a quarter of a second.
-    fn silence(&self, over: &AtomicBool) -> Duration {
-        let (mut answered, mut longest) = (now(), Duration::ZERO);
-        while !over.load(Ordering::Relaxed) {
-            if self.stage.cluster.lab().owner(self.addresses[0]).unwrap().is_some() {
-                longest = longest.max(answered.elapsed());
-                answered = now();
-            }
-        }
-        longest
-    }
-
     /// Makes a change while the client probes, and prints the result.
     fn seen(&self, what: &str, change: impl FnOnce(&Stage)) {
         let target = ProbeOptions::new((self.addresses[0], 80));
-        let over = AtomicBool::new(false);
-        let (report, silent) = std::thread::scope(|scope| {
-            let newcomer = scope.spawn(|| self.silence(&over));
-            let report = self.stage.under_load_of(&target, change);
-            over.store(true, Ordering::Relaxed);
-            (report, newcomer.join().unwrap())
-        });
-        let (gap, lost, of) = (report.longest_gap(), report.failures, report.attempts);
-        say(&format!(
-            "from MetalLB, {what}: gap {gap:?}, {lost} of {of} connections lost; no ARP reply for {silent:?}"
-        ));
+        let report = self.stage.under_load_of(&target, change);
+        say(&format!("from MetalLB, {what}: {} of {} connections lost", report.failures, report.attempts));
         answered(&self.stage, &self.addresses);
         assert_eq!(addresses(&self.stage), self.addresses);
         assert_eq!(preserved_state(&self.stage.cluster), self.preserved_state);
     }
-}
-
-#[test]
-fn metallb_is_replaced_under_traffic_and_put_back_with_no_address_changed_and_no_resource_lost() {
-    if !can_run() {
-        return;
-    }
-    let Some(_programs) = apiserver::metallb().unwrap() else { return };
-    let before = before();
-    let stage = &before.stage;
-    assert!(migrate(stage, &[]).contains(&format!("Deployment {NAMESPACE}/metallb-controller")));
-    assert_eq!(preserved_state(&stage.cluster), before.preserved_state, "looking changes nothing");
-
-    before.seen("ferrolb's controllers take its place", prepare);
-    let nodes = stage.cluster.kubectl(&["get", "nodes", "--output=name"]).unwrap().replace("node/", "Node ");
-    assert_eq!(migrate(stage, &[]).join("\n"), format!("DaemonSet {NAMESPACE}/metallb-speaker\n{}", nodes.trim()));
-    // It returns when every address is announced by one node again.
-    before.seen("ferrolb's speakers take its place", |stage| drop(migrate(stage, &["--apply"])));
-
-    before.seen("back to it", |stage| {
-        helm(&stage.cluster, &["uninstall", "ferrolb", "--wait", "--timeout=3m"], "");
-        migrate(stage, &["--rollback", "--apply"]);
-        let rollout = ["rollout", "status", "daemonset/metallb-speaker", "--namespace", NAMESPACE, "--timeout=3m"];
-        stage.cluster.kubectl(&rollout).unwrap();
-    });
-
-    prepare(stage);
-    migrate(stage, &["--apply"]);
 }
 
 #[test]
@@ -226,23 +177,24 @@ metadata: {name: tor, namespace: metallb-system}
 spec: {myASN: 64512, peerASN: 64601, peerAddress: 10.10.0.4}
 ";
 
-/// Runs the command, which has to fail with this exit code and say this text.
-fn fails(stage: &Stage, arguments: &[&str], code: i32, text: &str) {
+/// Runs the command, which has to end with this exit code and say this text.
+fn says(stage: &Stage, arguments: &[&str], code: i32, text: &str) {
     let output = stage.cluster.ferrolb(&[&["migrate", "metallb"], arguments].concat()).unwrap();
     let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert!(output.status.code() == Some(code) && printed.contains(text), "{printed}");
 }
 
 #[test]
-fn with_bgp_the_nodes_move_one_at_a_time_and_back_and_no_connection_fails() {
+fn with_bgp_the_nodes_move_one_at_a_time_and_back_and_no_connection_says() {
     if !can_run() || apiserver::metallb().unwrap().is_none() {
         return;
     }
     let _load = heavy_load();
-    let options = Options { nodes: 2, routers: vec![Router::Frr], metallb: true, ..Options::default() };
+    let options =
+        Options { nodes: 2, routers: vec![Router::Frr], metallb: Some(MetalLbMode::Native), ..Options::default() };
     let stage = &Stage::new(Cluster::up(&options).unwrap());
     let cluster = &stage.cluster;
-    cluster.install_metallb(ROUTED).unwrap();
+    cluster.install_metallb(MetalLbMode::Native, ROUTED).unwrap();
     cluster.apply(&web("web", "", "  externalTrafficPolicy: Local\n")).unwrap();
     let address = stage.address(WEB);
     let has_paths = |count: usize| {
@@ -259,8 +211,7 @@ fn with_bgp_the_nodes_move_one_at_a_time_and_back_and_no_connection_fails() {
 
     stage.web_on(&stage.nodes()[..1]);
     has_paths(1);
-    fails(stage, &["--apply"], 2, "only node-1 advertises 10.20.0.0/32 of Service default/web");
-    migrate(stage, &["--without-bgp"]);
+    says(stage, &[], 0, "only node-1 advertises 10.20.0.0/32 of Service default/web to BGPPeer tor, which has no path");
     cluster.apply(&web("web", "", "  externalTrafficPolicy: Cluster\n")).unwrap();
     stage.web_on(&stage.nodes());
     has_paths(2);
@@ -276,15 +227,15 @@ fn with_bgp_the_nodes_move_one_at_a_time_and_back_and_no_connection_fails() {
 
         // A speaker that cannot start.
         helm(cluster, &["upgrade", "ferrolb", CHART, "--set=speaker.image.tag=missing"], FERROLB);
-        fails(stage, &["--apply", "--node=node-1", "--timeout=30"], 1, "the node is back with MetalLB");
+        says(stage, &["--apply", "--node=node-1", "--timeout=30"], 1, "the node is back with MetalLB");
 
         // As after an interruption.
         cluster.kubectl(&["label", "node", "node-1", "ferrolb.io/left-to-metallb-"]).unwrap();
-        fails(stage, &["--apply", "--allow-gaps", "--timeout=5"], 1, "--rollback --apply --node node-1");
+        says(stage, &["--apply", "--allow-gaps", "--timeout=5"], 1, "--rollback --apply --node node-1");
         migrate(stage, &["--rollback", "--apply", "--node=node-1"]);
 
         helm(cluster, &["upgrade", "ferrolb", CHART, "--set=speaker.nodeSelector.rack=none"], FERROLB);
-        fails(stage, &[], 2, "speakers excludes node-1");
+        says(stage, &[], 2, "speakers excludes node-1");
         helm(cluster, &["upgrade", "ferrolb", CHART, "--set-json=speaker.nodeSelector={}"], FERROLB);
     });
     without_failure("forward", &|| {
@@ -298,8 +249,7 @@ fn with_bgp_the_nodes_move_one_at_a_time_and_back_and_no_connection_fails() {
         assert!(!status.contains("noSpeaker") && !status.contains("withoutBfd"), "{status}");
 
         // As after a forced upgrade of MetalLB.
-        let unconfined =
-            r#"--patch={"spec":{"template":{"spec":{"nodeSelector":{"ferrolb.io/left-to-metallb":null}}}}}"#;
+        let unconfined = r#"--patch={"spec":{"template":{"spec":{"affinity":null}}}}"#;
         cluster.kubectl(&["patch", "daemonset/metallb-speaker", "--namespace", NAMESPACE, unconfined]).unwrap();
         assert!(!migrate(stage, &["--apply"]).contains(&"Node node-1".to_owned()));
     });
@@ -325,7 +275,12 @@ fn a_router_that_refuses_the_new_sessions_stops_every_step_and_the_way_back_is_o
     if !can_run() || apiserver::metallb().unwrap().is_none() {
         return;
     }
-    let options = Options { nodes: 2, routers: vec![Router::Frr, Router::Bird], metallb: true, ..Options::default() };
+    let options = Options {
+        nodes: 2,
+        routers: vec![Router::Frr, Router::Bird],
+        metallb: Some(MetalLbMode::Native),
+        ..Options::default()
+    };
     let stage = &Stage::new(Cluster::up(&options).unwrap());
     let cluster = &stage.cluster;
     let peer = |name: &str, spec: &str| {
@@ -334,7 +289,7 @@ fn a_router_that_refuses_the_new_sessions_stops_every_step_and_the_way_back_is_o
     };
     // MetalLB has no session with this one either.
     let absent = peer("absent", "peerASN: 64600, peerAddress: 10.10.0.1");
-    cluster.install_metallb(&[RESOURCES, ROUTED, &absent].join("\n---\n")).unwrap();
+    cluster.install_metallb(MetalLbMode::Native, &[RESOURCES, ROUTED, &absent].join("\n---\n")).unwrap();
     cluster.apply(&web("web", "metallb.io/address-pool: routed", "")).unwrap();
     cluster.apply(&web("fixed", ASKS, "")).unwrap();
     cluster.serve_from(&["web", "fixed"], &stage.nodes()).unwrap();
@@ -351,14 +306,12 @@ fn a_router_that_refuses_the_new_sessions_stops_every_step_and_the_way_back_is_o
         "nft 'table inet no { chain in { type filter hook input priority 0; tcp dport 179 tcp flags syn reject; }; }'";
     has_paths("tor-1", 2);
 
-    // With layer 2, all nodes move at once.
-    migrate(stage, &["--apply", "--allow-gaps"]);
-    helm(cluster, &["install", "ferrolb", CHART, "--wait"], FERROLB);
+    // The node without a layer 2 address tries first, and the addresses stay with MetalLB.
+    prepare(stage);
+    let owner = stage.owner(addresses[1]);
     on_router(refuse);
-    fails(stage, &["--apply", "--allow-gaps", "--timeout=20"], 1, "do not uninstall MetalLB");
-    cluster.kubectl(&["rollout", "status", "daemonset/ferrolb-speaker", "--namespace", NAMESPACE]).unwrap();
-    fails(stage, &["--apply", "--timeout=5"], 1, &format!("{NO_SESSION}: cannot connect: Connection refused"));
-    fails(stage, &[], 2, NO_SESSION);
+    says(stage, &["--apply", "--timeout=20"], 1, "no session with BGPPeer tor: cannot connect: Connection refused");
+    assert_eq!(stage.owner(addresses[1]), owner);
 
     helm(cluster, &["uninstall", "ferrolb", "--wait"], "");
     on_router("nft flush ruleset");
@@ -372,18 +325,18 @@ fn a_router_that_refuses_the_new_sessions_stops_every_step_and_the_way_back_is_o
     let selector = "nodeSelectors: [{matchLabels: {kubernetes.io/hostname: node-1}}]";
     cluster.apply(&peer("second", &format!("peerASN: 64602, peerAddress: 10.10.0.5, {selector}"))).unwrap();
     has_paths("tor-2", 1);
-    fails(stage, &[], 2, "only node-1 advertises 10.20.0.0/32 of Service default/web to BGPPeer second");
-    migrate(stage, &["--apply", "--allow-gaps", "--node=node-1"]);
+    says(stage, &[], 0, "only node-1 advertises 10.20.0.0/32 of Service default/web to BGPPeer second");
+    migrate(stage, &["--apply", "--node=node-1"]);
 
     // As after an interruption before the session was up.
     on_router(&format!("{refuse}; vtysh --vty_socket /run/lab/tor-1 -c 'clear bgp 10.10.0.11'"));
     has_paths("tor-1", 1);
-    fails(stage, &["--apply", "--node=node-1", "--timeout=5"], 1, NO_SESSION);
+    says(stage, &["--apply", "--node=node-1", "--timeout=5"], 1, NO_SESSION);
 
     cluster.kubectl(&["delete", "bgppeer", "second", "--namespace", NAMESPACE]).unwrap();
     has_paths("tor-2", 0);
     for _ in 0..2 {
-        fails(stage, &["--rollback", "--apply", "--timeout=15"], 1, "node-1");
+        says(stage, &["--rollback", "--apply", "--timeout=15"], 1, "node-1");
     }
     on_router("nft flush ruleset");
     migrate(stage, &["--rollback", "--apply"]);

@@ -7,7 +7,7 @@ work=$(mktemp --directory)
 trap 'rm -rf "$work"' EXIT
 root=$work/root
 
-wanted=(frr frr-pythontools tini bash dash coreutils grep mawk sed util-linux)
+wanted=(frr frr-pythontools tini libpam-modules bash dash coreutils grep mawk sed util-linux)
 plan=$("$debian/apt.sh" trixie apt-get install --simulate --no-install-recommends "${wanted[@]}")
 mapfile -t packages < <(awk '$1 == "Inst" { print $2 }' <<<"$plan")
 "$debian/unpack.sh" trixie "$root" "${packages[@]}"
@@ -19,11 +19,14 @@ cd "$root"
 mkdir -p tmp run var/log/frr usr/lib64
 chmod 1777 tmp
 ln --symbolic usr/lib64 lib64
+rm -rf var/run
 ln --symbolic ../run var/run
 ln --symbolic mawk usr/bin/awk
 ln --symbolic ../bin/tini usr/sbin/tini
 printf '%s\n' root:x:0:0::/:/bin/sh frr:x:100:101::/:/bin/sh >etc/passwd
 printf '%s\n' root:x:0: frr:x:101: frrvty:x:102:frr >etc/group
+rm etc/pam.d/*
+printf '%s required pam_permit.so\n' auth account >etc/pam.d/frr
 cat >usr/lib/frr/docker-start <<'END'
 #!/bin/bash
 log_success_msg() { echo "$@"; }

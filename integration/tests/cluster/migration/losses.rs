@@ -127,7 +127,12 @@ impl Scene {
     /// Waits until each address has one owner, or paths through all workers.
     fn settle(&self) {
         let cluster = &self.stage.cluster;
-        self.kubectl("rollout status daemonsets --timeout=10m");
+        for daemon_set in cluster.get(&["daemonsets", "--namespace", NAMESPACE]).unwrap()["items"].as_array().unwrap() {
+            if daemon_set["spec"]["updateStrategy"]["type"] == "RollingUpdate" {
+                let name = daemon_set["metadata"]["name"].as_str().unwrap();
+                self.kubectl(&format!("rollout status daemonset/{name} --timeout=10m"));
+            }
+        }
         for address in &self.routed {
             let has_paths = |cluster: &Cluster| {
                 let paths = cluster.lab().next_hops("tor-1", *address).ok()?;
@@ -135,10 +140,11 @@ impl Scene {
             };
             cluster.wait_for("the router has all paths", has_paths).unwrap();
         }
-        for address in &self.in_layer_2 {
-            let has_owner = |cluster: &Cluster| (cluster.lab().announcers(*address).ok()?.len() == 1).then_some(());
-            cluster.wait_for("one node answers", has_owner).unwrap();
-        }
+        let have_owners = |cluster: &Cluster| {
+            let answerers = cluster.lab().answerers("client", &self.in_layer_2).ok()?;
+            answerers.values().all(|nodes| nodes.len() == 1).then_some(())
+        };
+        cluster.wait_for("one node answers for each address", have_owners).unwrap();
     }
 
     /// The longest time without an ARP reply for the first address; each request takes a quarter of a second.

@@ -186,7 +186,7 @@ fn says(stage: &Stage, arguments: &[&str], code: i32, text: &str) {
 }
 
 #[test]
-fn with_bgp_the_nodes_move_one_at_a_time_and_back_and_no_connection_says() {
+fn with_bgp_the_nodes_move_one_at_a_time_and_back_and_no_connection_fails() {
     if !can_run() || apiserver::metallb().unwrap().is_none() {
         return;
     }

@@ -72,6 +72,8 @@ struct Overwrites {
 pub(super) struct PendingStatus {
     /// Events to publish once the status is written, so that no event names an address that is not in the status.
     pub(super) events: SmallVec<ServiceEvent, 1>,
+    /// Whether the next write is a second attempt without `ferrolb.io/previous-ips`, which an admission policy may not allow.
+    pub(super) omits_previous: bool,
     refusals: u32,
     /// Number of writes that failed for a reason that is not the Service's.
     failures: u32,
@@ -224,6 +226,11 @@ impl Entry {
     /// Whether a write of this Service is in flight, as opposed to one of a deleted Service of the same name.
     pub(super) fn is_writing(&self, version: &Version) -> bool {
         matches!(self.write, WriteState::InFlight { .. }) && self.service.version.uid == version.uid
+    }
+
+    /// Whether the next write, or the one in flight, leaves the previous addresses out.
+    pub(super) fn omits_previous(&self) -> bool {
+        self.unsettled.as_ref().is_some_and(|unsettled| unsettled.omits_previous)
     }
 
     /// Backs off after a refusal. Returns whether the reason is new and should be published.

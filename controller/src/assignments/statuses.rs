@@ -51,9 +51,12 @@ impl Statuses {
     pub fn next_write(&mut self) -> Option<StatusWrite> {
         let due = [WriteState::Due, WriteState::Retry].into_iter().filter_map(|state| self.queue.get(&state));
         let writable = |key: &Arc<ObjectKey>| Some((Arc::clone(key), self.writable(self.entries.get(key)?)?));
-        let (key, status) = due.flatten().find_map(writable)?;
+        let (key, mut status) = due.flatten().find_map(writable)?;
         let version = self.change(&key, |entry| {
             entry.write = WriteState::InFlight { changed: false };
+            if entry.omits_previous() {
+                status.previous = None;
+            }
             entry.unconfirmed.retain(|ip| !status.ips.contains(ip));
             entry.unconfirmed.extend(&status.ips);
             entry.service.version.clone()
@@ -79,6 +82,9 @@ impl Statuses {
             if entry.is_writing(version) {
                 entry.write = entry.write.written();
                 entry.unconfirmed.clear();
+                if entry.omits_previous() {
+                    entry.desired.previous = None;
+                }
                 // A later version has this write, or already what another program has written since.
                 if entry.service.version == *version {
                     entry.observe(status.clone());
@@ -98,7 +104,7 @@ impl Statuses {
 
     /// Records a write that the API server refused for a reason that only the Service's owner or an administrator can fix. The
     /// Service backs off on its own, so that it delays no other, and gets an event for each new reason. Returns `false` if the
-    /// Service has changed since; its new status is written without backoff.
+    /// next write follows without backoff: the Service has changed since, or the status is tried without the previous addresses.
     pub fn refused(&mut self, write: &StatusWrite, reason: &str, now: Instant) -> bool {
         let StatusWrite { key, version, status } = write;
         let is_new = self.change(key, |entry| {
@@ -107,7 +113,16 @@ impl Statuses {
             }
             entry.write = entry.write.failed();
             entry.unconfirmed.retain(|ip| !status.ips.contains(ip));
-            (entry.write == WriteState::Failed && !entry.is_current()).then(|| entry.refuse(reason, now))
+            if entry.write != WriteState::Failed || entry.is_current() {
+                return None;
+            }
+
+            entry.unsettled.get_or_insert_default().omits_previous = status.previous.is_some();
+            if entry.omits_previous() {
+                entry.write = WriteState::Retry;
+                return None;
+            }
+            Some(entry.refuse(reason, now))
         });
         let Some(is_new) = is_new.flatten() else { return false };
         if is_new {

@@ -1,6 +1,6 @@
 //! Which status is written when, and which event is published when.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ferrolb_controller::assignments::StatusWrite;
 
@@ -19,6 +19,14 @@ impl World {
 
     fn change_version(&mut self, name: &str) {
         self.change(name, |service| service.version.resource_version = "2".into());
+    }
+
+    /// Refuses a status, with and without its previous addresses.
+    fn refuse_all(&mut self, now: Instant) {
+        for is_last in [false, true] {
+            let write = self.assignments.statuses.next_write().unwrap();
+            assert_eq!(self.assignments.statuses.refused(&write, "no", now), is_last);
+        }
     }
 
     /// Begins all writes that may begin now.
@@ -174,8 +182,7 @@ fn pauses_after_refusals_double_up_to_the_longest() {
     assert_eq!(world.assignments.statuses.refused_count(), 0);
     world.request("web", "10.0.0.7");
     world.reconcile();
-    let write = world.assignments.statuses.next_write().unwrap();
-    assert!(world.assignments.statuses.refused(&write, "no", now));
+    world.refuse_all(now);
     let due = world.assignments.statuses.next_refused();
     assert_eq!(due, Some(now + Duration::from_secs(1)), "a success resets the pause");
 }
@@ -416,9 +423,8 @@ fn a_service_that_waits_for_the_refused_status_of_another_has_an_event() {
     world.request("former", "10.0.0.2");
     world.put("next", V4);
     world.reconcile();
-    let writes = world.begin_writes();
+    world.refuse_all(now());
     let statuses = &mut world.assignments.statuses;
-    statuses.refused(&writes[0], "no", now());
     statuses.take_events();
     for expected in [1, 0] {
         statuses.remind(now());
@@ -428,4 +434,53 @@ fn a_service_that_waits_for_the_refused_status_of_another_has_an_event() {
             assert!(&*key.name == "next" && event.detail.contains("still in the status of another"), "{event:?}");
         }
     }
+}
+
+#[test]
+fn an_operator_that_removes_the_annotations_is_not_called_another_load_balancer() {
+    let mut world = World::new(&[("default", "addresses: [10.0.0.0/24]")]);
+    world.put("web", V4);
+    world.settle().events.clear();
+    for _ in 0..12 {
+        world.pass(3);
+        world.change("web", |service| service.annotations.remove(ferrolb_api::annotations::ALLOCATED_FROM_POOL));
+        assert_eq!(world.settle().pool_of("web"), Some("default"));
+    }
+    assert!(!world.reasons("web").contains(&"StatusOverwritten"));
+}
+
+#[test]
+fn a_policy_against_the_annotation_of_previous_addresses_blocks_no_change_of_address() {
+    let mut world = World::new(&[("default", "addresses: [10.0.0.0/24]")]);
+    world.put("web", V4);
+    world.settle();
+    for ip in ["10.0.0.7", "10.0.0.8"] {
+        world.request("web", ip);
+        let mut calls = 0;
+        for _ in 0..4 {
+            world.reconcile();
+            for write in world.begin_writes() {
+                calls += 1;
+                if write.status.previous.is_some() {
+                    world.assignments.statuses.refused(&write, "the annotation is not allowed", now());
+                } else {
+                    world.write(&write);
+                }
+            }
+        }
+        assert_eq!((world.ips("web").as_str(), calls), (ip, 2));
+        assert_eq!(world.assignments.statuses.refused_count(), 0);
+        assert!(!world.settle().reasons("web").contains(&"UpdateStatusFailed"));
+    }
+}
+
+#[test]
+fn a_refusal_for_another_reason_does_not_cost_the_previous_addresses() {
+    let mut world = World::new(&[("default", "addresses: [10.0.0.0/24]")]);
+    world.put("web", V4);
+    world.settle().request("web", "10.0.0.7");
+    world.reconcile();
+    world.refuse_all(now());
+    world.assignments.statuses.retry_refused(now() + Duration::from_secs(10));
+    assert!(world.begin_writes()[0].status.previous.is_some());
 }

@@ -42,7 +42,7 @@ pub(crate) fn fault(args: &SpeakerArgs, namespace: &str, down: &DownNodes) -> Re
         } else {
             (
                 FaultCode::NoLeader,
-                "no controller holds the Lease, so no address is assigned; their logs say why".to_owned(),
+                "no running controller holds the Lease, so no address is assigned; that of a former one expires within 15 s".to_owned(),
             )
         };
         Ok(Some(Fault::new(code, "Namespace", namespace, message)))

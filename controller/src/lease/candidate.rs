@@ -13,6 +13,9 @@ use super::{LEASE_DURATION, RENEW_DEADLINE, RETRY_PERIOD, Tenure};
 /// prevents elections for ever.
 const DURATION_MAX: Duration = Duration::from_secs(600);
 
+/// Time without a change of the Lease after which its holder has missed a renewal.
+const OVERDUE_AFTER: Duration = Duration::from_secs(3);
+
 /// Next action of a candidate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
@@ -84,6 +87,19 @@ impl Candidate {
 
     fn is_mine(&self, lease: &LeaseSpec) -> bool {
         lease.holder_identity.as_ref() == Some(&self.identity)
+    }
+
+    /// The other candidate that holds the Lease and has missed a renewal.
+    pub fn overdue_holder(&self, now: Instant) -> Option<&str> {
+        let is_overdue = matches!(self.step(now), Step::Wait(_)) && self.changed_at + OVERDUE_AFTER <= now;
+        self.holder().filter(|_| is_overdue)
+    }
+
+    /// Records that the holder no longer exists, which counts as a release.
+    pub fn holder_is_gone(&mut self) {
+        if let Some(seen) = &mut self.seen {
+            seen.holder_identity = None;
+        }
     }
 
     /// The next action, by the Lease as last read or written.

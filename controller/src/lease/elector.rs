@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::Pod;
 use kube::api::PostParams;
 use kube::{Api, Client};
 use tokio::sync::watch;
@@ -25,6 +26,7 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub struct Elector {
     leases: Api<Lease>,
+    pods: Api<Pod>,
     name: String,
     candidate: Candidate,
     /// The Lease as it was last written, with its `resourceVersion`: a holder renews without reading.
@@ -40,7 +42,8 @@ impl Elector {
     /// same time. The client should neither retry by itself nor wait longer than 5 s.
     pub fn new(client: Client, namespace: &str, name: &str, identity: &str) -> Self {
         Self {
-            leases: Api::namespaced(client, namespace),
+            leases: Api::namespaced(client.clone(), namespace),
+            pods: Api::namespaced(client, namespace),
             name: name.to_owned(),
             candidate: Candidate::new(identity, now()),
             lease: None,
@@ -94,6 +97,9 @@ impl Elector {
             lease = self.call("get", self.leases.get_opt(&self.name)).await?;
             self.candidate.observe(lease.as_ref().map(|lease| lease.spec.clone().unwrap_or_default()), now());
         }
+        if self.is_holder_deleted().await {
+            self.candidate.holder_is_gone();
+        }
         let step = self.candidate.step(now());
         if let Step::Wait(_) = step {
             return Ok(());
@@ -118,6 +124,14 @@ impl Elector {
             Err(CallError::Conflict { .. }) => Ok(()),
             Err(error) => Err(error),
         }
+    }
+
+    /// Whether the holder has missed a renewal, and its pod is deleted. An uninstallation takes the permission to release the Lease
+    /// before the controller stops. Identities are names of pods only if this candidate's own is one.
+    async fn is_holder_deleted(&self) -> bool {
+        let Some(holder) = self.candidate.overdue_holder(now()) else { return false };
+        let get = |name| timed(format!("get Pod {name}"), TIMEOUT, self.pods.get_metadata_opt(name));
+        matches!(get(holder).await, Ok(None)) && matches!(get(self.candidate.identity()).await, Ok(Some(_)))
     }
 
     async fn call<T>(&self, verb: &str, request: impl Future<Output = kube::Result<T>>) -> Result<T, CallError> {

@@ -10,9 +10,9 @@
 //!   which began no earlier than that write. No candidate compares the time in the Lease with a clock.
 //!   The write carries the `resourceVersion` that was read, so of several that try one succeeds.
 //!
-//! There are two exceptions. If the Lease is deleted by hand, a candidate that never saw its holder takes it at once, up to one
-//! retry period before the holder notices. And monotonic clocks stop while a machine is suspended; do not suspend control plane
-//! machines.
+//! There are three exceptions. If the Lease is deleted by hand, a candidate that never saw its holder takes it at once, up to one
+//! retry period before the holder notices. A holder whose pod is deleted counts as ended once it has missed a renewal. And monotonic
+//! clocks stop while a machine is suspended; do not suspend control plane machines.
 //!
 //! ```text
 //!   Create ──────┐                      ┌── Renew (every retry period)

@@ -25,14 +25,20 @@ struct Server {
     /// Calls are swallowed.
     dead: bool,
     calls: Vec<Method>,
+    pods: Vec<&'static str>,
 }
 
 impl Server {
-    fn answer(&mut self, method: &Method, mut body: Value) -> (u16, Value) {
+    fn answer(&mut self, method: &Method, path: &str, mut body: Value) -> (u16, Value) {
         self.calls.push(method.clone());
         let failure = |code: u16, reason: &str| {
             (code, json!({"kind": "Status", "status": "Failure", "reason": reason, "code": code, "message": reason}))
         };
+        if let Some((_, pod)) = path.split_once("/pods/") {
+            let found =
+                json!({"apiVersion": "meta.k8s.io/v1", "kind": "PartialObjectMetadata", "metadata": {"name": pod}});
+            return if self.pods.contains(&pod) { (200, found) } else { failure(404, "NotFound") };
+        }
         match (method, &self.lease) {
             (&Method::GET, Some(lease)) => (200, lease.clone()),
             (&Method::GET | &Method::PUT, None) => failure(404, "NotFound"),
@@ -68,7 +74,7 @@ fn client(server: &Arc<Mutex<Server>>) -> Client {
             if server.lock().dead {
                 std::future::pending::<()>().await;
             }
-            let (code, body) = server.lock().answer(&parts.method, body);
+            let (code, body) = server.lock().answer(&parts.method, parts.uri.path(), body);
             let response = Response::builder().status(code).header("content-type", "application/json");
             Ok::<_, Infallible>(response.body(Body::from(serde_json::to_vec(&body).unwrap())).unwrap())
         }
@@ -156,6 +162,28 @@ async fn a_crashed_holder_is_replaced_after_the_lease_has_run_out() {
     assert!(crashed.elapsed() >= Duration::from_secs(15), "{:?}", crashed.elapsed());
     assert!(crashed.elapsed() <= Duration::from_secs(18), "{:?}", crashed.elapsed());
     next.end().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_holder_whose_pod_is_deleted_is_replaced_once_it_misses_a_renewal() {
+    for (pods, seconds) in [(vec!["next"], 3..6), (vec!["next", "holder"], 15..19)] {
+        let server = Arc::new(Mutex::new(Server { pods, ..Server::default() }));
+        let mut holder = Process::start(&server, "holder");
+        holder.starts_leading().await;
+        let follower = Process::start(&server, "next");
+        tokio::time::sleep(Duration::from_secs(60)).await;
+        assert!(holder.leads() && !follower.leads(), "a holder that renews keeps the Lease");
+        follower.end().await;
+
+        let record = server.lock().lease.clone();
+        holder.end().await;
+        server.lock().lease = record;
+        let started = Instant::now();
+        let mut next = Process::start(&server, "next");
+        next.starts_leading().await;
+        assert!(seconds.contains(&started.elapsed().as_secs()), "{:?}", started.elapsed());
+        next.end().await;
+    }
 }
 
 #[tokio::test(start_paused = true)]

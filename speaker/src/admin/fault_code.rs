@@ -123,7 +123,7 @@ fault_codes! {
     NoController: Fault, 0;
     /// Controllers are ready, but none holds the Lease, so no address is assigned.
     Remedy:
-    /// Read the controllers' logs. They must reach the API server, and be allowed to update the Lease.
+    /// If it lasts, read the controllers' logs. They must reach the API server, and be allowed to update the Lease.
     NoLeader: Fault, 0;
     /// A speaker is not ready. The message and `/readyz` say what the speaker is waiting for.
     Remedy:

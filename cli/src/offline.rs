@@ -5,7 +5,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ferrolb_api::annotations;
-use ferrolb_api::labels::ANNOUNCED_BY;
 use ferrolb_config::{Class, Config, Kind, ObjectRef, Problem, Resources, parse, unmatched_nodes};
 use ferrolb_controller::Assignments;
 use ferrolb_source::directory::{self, Manifests};
@@ -159,17 +158,10 @@ fn warn_of_requests(cluster: &Cluster, config: &Config, class: Option<&str>) {
 }
 
 fn warn_of_unadvertised_pools(config: &Config) {
-    let over_l2 = config.l2_advertisements.iter().flat_map(|advertisement| &advertisement.pools);
-    let over_bgp = config.bgp_advertisements.iter().flat_map(|advertisement| &advertisement.pools);
-    let advertised: BTreeSet<&String> = over_l2.chain(over_bgp).collect();
-
-    // Calico's BGPConfiguration advertises addresses by itself.
-    for (name, pool) in config.pools.iter().filter(|_| config.calico.is_none()) {
-        if !advertised.contains(name) && !pool.labels.contains_key(ANNOUNCED_BY) {
-            remark(format_args!(
-                "warning: pool {name} is not advertised; select it in an L2Advertisement or a BGPAdvertisement"
-            ));
-        }
+    for name in config.unadvertised_pools() {
+        remark(format_args!(
+            "warning: pool {name} is not advertised; select it in an L2Advertisement or a BGPAdvertisement"
+        ));
     }
     for family in config.pools.values().filter_map(|pool| config.uncarried_family(pool)) {
         remark(format_args!("warning: {family}"));

@@ -121,6 +121,23 @@ impl Config {
         bgp::uncarried_family(pool, &self.bgp_advertisements, &self.peers)
     }
 
+    /// The names of the pools that no advertisement selects, and that are not left to another program.
+    pub fn unadvertised_pools(&self) -> BTreeSet<&str> {
+        // Calico's BGPConfiguration advertises addresses by itself.
+        if self.calico.is_some() {
+            return BTreeSet::new();
+        }
+
+        let own = self.pools.values().filter(|pool| !pool.labels.contains_key(ferrolb_api::labels::ANNOUNCED_BY));
+        let mut names: BTreeSet<&str> = own.map(|pool| pool.name.as_str()).collect();
+        let over_l2 = self.l2_advertisements.iter().flat_map(|advertisement| &advertisement.pools);
+        let over_bgp = self.bgp_advertisements.iter().flat_map(|advertisement| &advertisement.pools);
+        for name in over_l2.chain(over_bgp) {
+            names.remove(name.as_str());
+        }
+        names
+    }
+
     /// The pool that holds all of `addresses`, which is how an assignment is traced back to its pool.
     pub fn pool_of(&self, addresses: &[std::net::IpAddr]) -> Option<&Pool> {
         self.pools.values().find(|pool| !addresses.is_empty() && addresses.iter().all(|ip| pool.contains(*ip)))

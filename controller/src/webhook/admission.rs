@@ -112,10 +112,14 @@ fn decide(
                 None => check_deletion(&cluster.resources, &object).err().into_iter().map(|problem| *problem).collect(),
             };
             let mut verdict = Verdict::from(problems.as_slice());
-            if kind == Kind::IpAddressPool && verdict.denial.is_none() {
+            let concerns_pools = [Kind::IpAddressPool, Kind::L2Advertisement, Kind::BgpAdvertisement].contains(&kind);
+            if concerns_pools && verdict.denial.is_none() {
                 let after = changed(&cluster.resources, &object, new.as_ref());
-                let uid = request.old_object.as_ref().and_then(|old| old.metadata.uid.as_deref());
-                verdict.warnings.extend(lost_addresses::of_pools(cluster, class, (&object, uid), &after));
+                if kind == Kind::IpAddressPool {
+                    let uid = request.old_object.as_ref().and_then(|old| old.metadata.uid.as_deref());
+                    verdict.warnings.extend(lost_addresses::of_pools(cluster, class, (&object, uid), &after));
+                }
+                verdict.warnings.extend(lost_addresses::of_advertisements(cluster, class, &after));
             }
             verdict
         }

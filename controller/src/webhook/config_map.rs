@@ -69,6 +69,7 @@ fn check(
     let mut verdict = Verdict::from(problems.as_slice());
     if verdict.denial.is_none() {
         verdict.warnings.extend(lost_addresses::of_pools(cluster, class, (&object, uid), &after));
+        verdict.warnings.extend(lost_addresses::of_advertisements(cluster, class, &after));
     }
     verdict
 }

@@ -1,5 +1,6 @@
 //! Warnings for changes that cost Services their addresses. The assignments are made on a copy, as the leader would make them.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -51,6 +52,31 @@ pub(super) fn of_pools(
         let count = format!("{} of the services", moved.len());
         warnings
             .push(format!("this change moves {}", if is_known { some_of(moved.into_iter(), 0, "; ") } else { count }));
+    }
+    warnings
+}
+
+/// The warnings for the pools that have addresses in use, and that the resources `after` a change newly leave without an advertisement.
+pub(super) fn of_advertisements(cluster: &Cluster, class: Option<&str>, after: &Resources) -> Vec<String> {
+    let (before, after) = (parse(&cluster.resources).config, parse(after).config);
+    let silenced = &after.unadvertised_pools() - &before.unadvertised_pools();
+
+    let mut counts = BTreeMap::<&str, usize>::new();
+    for (_, service) in cluster.services.iter().filter(|(_, service)| service.is_ours(class)) {
+        for pool in silenced.iter().filter_map(|name| after.pools.get(*name)) {
+            if service.ingress.iter().any(|ip| pool.contains(*ip)) {
+                *counts.entry(&pool.name).or_default() += 1;
+            }
+        }
+    }
+
+    let mut warnings = Vec::new();
+    for (pool, count) in counts {
+        let services = if count == 1 { "service is" } else { "services are" };
+        warnings.push(format!(
+            "no advertisement selects pool {pool}, so {count} {services} not announced; add the pool to an L2Advertisement or a \
+             BGPAdvertisement"
+        ));
     }
     warnings
 }

@@ -165,6 +165,36 @@ async fn a_change_of_a_pool_that_takes_addresses_away_is_allowed_with_a_warning(
 }
 
 #[tokio::test]
+async fn a_change_that_leaves_addresses_in_use_without_an_advertisement_has_a_warning() {
+    const L2: &str = "/validate-metallb-io-v1beta1-l2advertisement";
+    let advertisement = |pool: &str| object("v1beta1", "L2Advertisement", "lan", &json!({ "ipAddressPools": [pool] }));
+    let (old, idle) = (advertisement("old"), pool("idle", &["198.51.100.0/28"]));
+    let in_use = |objects: &[Value]| {
+        let service = "{metadata: {name: web}, spec: {type: LoadBalancer, clusterIP: 10.96.0.1}, \
+                       status: {loadBalancer: {ingress: [{ip: 192.0.2.1}]}}}";
+        let service = Service::project(&serde_yaml::from_str(service).unwrap(), Age::default(), ClusterIps::AsWritten);
+        let mut cluster = state(objects);
+        cluster.services.insert(ObjectKey::new("default", "web"), Arc::new(service));
+        Arc::new(cluster)
+    };
+    let warning = |pool: &str| {
+        format!(
+            "no advertisement selects pool {pool}, so 1 service is not announced; add the pool to an L2Advertisement or a BGPAdvertisement"
+        )
+    };
+
+    let webhooks = start(&[]).await;
+    webhooks.cluster.send_replace(in_use(std::slice::from_ref(&old)));
+    assert_eq!(webhooks.create(POOL, &pool("new", &["192.0.2.0/28"])).await.2, [warning("new")]);
+    assert!(webhooks.create(POOL, &pool("old", &["192.0.2.0/28"])).await.2.is_empty());
+    assert!(webhooks.create(POOL, &idle).await.2.is_empty());
+
+    webhooks.cluster.send_replace(in_use(&[old.clone(), pool("old", &["192.0.2.0/28"]), idle]));
+    assert_eq!(webhooks.update(L2, &old, &advertisement("idle")).await.2, [warning("old")]);
+    webhooks.end().await;
+}
+
+#[tokio::test]
 async fn an_answer_closes_the_connection_so_that_none_outlives_the_controllers_node() {
     let (_cluster, state) = watch::channel(Arc::new(state(&[])));
     let webhooks = Webhooks::new(NAMESPACE, None, state, Metrics::new(&Registry::new()).unwrap().webhook_requests);

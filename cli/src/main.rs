@@ -133,8 +133,9 @@ enum Command {
     },
     /// Check manifests or Helm values; exit status 2 if there are problems.
     Validate {
-        /// A directory, or one file.
-        path: PathBuf,
+        /// Directories and files. Values files are merged in this order, as by Helm.
+        #[arg(required = true, value_name = "PATH")]
+        paths: Vec<PathBuf>,
         /// Check with the BGP resources of another product enabled [default: from the Helm values].
         #[arg(long, value_name = "PRODUCT")]
         compat: Option<Compat>,
@@ -325,7 +326,7 @@ fn dispatch(
         Command::SupportBundle { file, source, speakers } => {
             bundle::support_bundle(&source, &speakers, invocation, file.as_deref())
         }
-        Command::Validate { path, compat } => offline::validate(&path, namespace.as_deref(), compat, printer),
+        Command::Validate { paths, compat } => offline::validate(&paths, namespace.as_deref(), compat, printer),
         Command::Plan {
             path,
             node,

@@ -1,7 +1,7 @@
 //! `ferrolb validate`: checks of manifests, without an API server.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ferrolb_api::annotations;
@@ -17,13 +17,16 @@ use crate::output::{Failure, Printer, counted, remark};
 pub(crate) const CALICO_IN_FORCE: &str =
     "--compat calico, or routeDistribution: {enabled: true, compat: calico} in the values";
 
-/// Loads a directory or a file, and prints on stderr what ferrolb does not use. Calico's resources are in force if `compat` or the values
+/// Loads directories and files, and prints on stderr what ferrolb does not use. Calico's resources are in force if `compat` or the values
 /// say so. Errors name the argument `PATH`.
-pub(crate) fn load(path: &Path, namespace: Option<&str>, compat: Option<Compat>) -> Result<Manifests, Failure> {
-    let mut manifests = directory::load_manifests(path, namespace).map_err(|error| {
-        let reason =
-            if let SourceError::Directory(_, reason) = &error { reason.to_string() } else { error.to_string() };
-        Failure::BadInput(format!("PATH must be a directory of manifests, or one file: {}: {reason}", path.display()))
+pub(crate) fn load(paths: &[PathBuf], namespace: Option<&str>, compat: Option<Compat>) -> Result<Manifests, Failure> {
+    let mut manifests = directory::load_manifests(paths, namespace).map_err(|error| {
+        let reason = if let SourceError::Directory(path, reason) = &error {
+            format!("{}: {reason}", path.display())
+        } else {
+            error.to_string()
+        };
+        Failure::BadInput(format!("PATH must be a directory of manifests, or one file: {reason}"))
     })?;
     let Manifests { cluster, used, .. } = &mut manifests;
     cluster.resources.calico = compat == Some(Compat::Calico) || cluster.resources.calico_in_values;
@@ -32,7 +35,7 @@ pub(crate) fn load(path: &Path, namespace: Option<&str>, compat: Option<Compat>)
         remark(format_args!("left out: {skipped}"));
     }
     if used.is_empty() && cluster.problems.is_empty() {
-        cluster.problems.push(nothing_to_read(path));
+        cluster.problems.extend(paths.iter().map(|path| nothing_to_read(path)));
     }
     Ok(manifests)
 }
@@ -87,12 +90,17 @@ fn refuse_or_warn(mut problems: Vec<Problem>) -> Result<(), Failure> {
     if problems.is_empty() { Ok(()) } else { Err(Failure::Refused(problems)) }
 }
 
-/// Checks a directory or a file and prints the list of problems, and on stderr warnings and the objects that ferrolb does not use.
+/// Checks directories and files, and prints the list of problems, and on stderr warnings and the objects that ferrolb does not use.
 ///
 /// # Errors
 /// [`Failure::Refused`] if there are problems, after they are printed.
-pub fn validate(path: &Path, namespace: Option<&str>, compat: Option<Compat>, printer: Printer) -> Result<(), Failure> {
-    let Manifests { cluster, used, values, unread } = load(path, namespace, compat)?;
+pub fn validate(
+    paths: &[PathBuf],
+    namespace: Option<&str>,
+    compat: Option<Compat>,
+    printer: Printer,
+) -> Result<(), Failure> {
+    let Manifests { cluster, used, values, unread } = load(paths, namespace, compat)?;
     let (config, mut problems) = problems_in_force(&cluster);
     let of_calico = used.iter().filter(|object| is_calico(object)).count();
     if of_calico > 0 && !cluster.resources.calico {

@@ -51,6 +51,7 @@ mod return_path;
 mod route_distribution;
 mod route_distribution_spec;
 mod routing;
+mod secret_references;
 mod secret_string;
 mod selection;
 mod selector_parser;

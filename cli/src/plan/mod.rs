@@ -39,7 +39,7 @@ pub struct PlanArgs<'a> {
 /// The manifests or the file with routes cannot be read or are invalid, or the node is unknown.
 pub fn plan(path: &Path, namespace: Option<&str>, args: PlanArgs<'_>, printer: Printer) -> Result<(), Failure> {
     let PlanArgs { node, members, options, compat, routes } = args;
-    let Manifests { cluster, used, unread, .. } = load(path, namespace, compat)?;
+    let Manifests { cluster, used, unread, .. } = load(&[path.to_owned()], namespace, compat)?;
     for problem in unread {
         remark(format_args!("left out: {problem}"));
     }

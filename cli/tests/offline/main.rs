@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
 
 mod manifests;
+mod paths;
 mod released;
 mod replay;
 mod saved;

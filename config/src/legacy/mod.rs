@@ -68,6 +68,11 @@ pub fn is_values(document: &Value) -> bool {
     has_configuration(document) || (!map.is_empty() && map.keys().all(|key| VALUES_KEYS.contains(&key.as_str())))
 }
 
+/// Whether Helm values have only keys that many charts have, such as `controller` and `image`.
+pub fn may_be_of_any_chart(values: &Value) -> bool {
+    !has_configuration(values) && meant_as_values(values).is_none() && values.get("loadBalancerClass").is_none()
+}
+
 /// The values for ferrolb within those of a chart that depends on it.
 pub fn of_dependency(values: &Value) -> Option<&Value> {
     values.get("ferrolb").filter(|own| own.is_object())

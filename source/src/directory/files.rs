@@ -109,6 +109,8 @@ type FileVersions = BTreeMap<String, Option<FileVersion>>;
 pub(super) struct Files {
     root: PathBuf,
     pub(super) reader: Reader,
+    /// Files and folders below the root that are not read.
+    pub(super) excluded: Vec<PathBuf>,
     /// Files by name. Their manifests share the names.
     by_name: BTreeMap<Arc<str>, File>,
     /// Names of files that are changing or deleted. All others cost nothing.
@@ -140,6 +142,7 @@ impl Files {
         Self {
             root: root.to_owned(),
             reader: Reader::new(component),
+            excluded: Vec::new(),
             by_name: BTreeMap::new(),
             waiting: BTreeSet::new(),
             folders: BTreeMap::new(),
@@ -158,10 +161,18 @@ impl Files {
         let file = match read(path, &name, &[], &mut self.reader) {
             Ok(manifests) => File { manifests, ..File::default() },
             Err(ReadError::Io(error)) if error.kind() == io::ErrorKind::NotFound => return Err(error),
-            Err(error) => File { problem: Some(Box::new(error.problem(&name))), ..File::default() },
+            Err(error) => {
+                File { problem: Some(Box::new(error.problem(&self.reader.qualified(&name)))), ..File::default() }
+            }
         };
         self.by_name.insert(name, file);
         Ok(())
+    }
+
+    /// Adds the manifest of some layers of Helm values.
+    pub(super) fn add_values(&mut self, layers: Vec<(String, serde_json::Value)>) {
+        let manifests = [self.reader.merged_values(layers)].into();
+        self.by_name.insert(Arc::from(""), File { manifests, ..File::default() });
     }
 
     /// Reads new and changed files that are complete, and drops deleted files whose grace period has expired. Returns `false` if a poll
@@ -324,6 +335,7 @@ impl Files {
         }
         (self.unreadable, self.misnamed, self.folders) = (scan.unreadable, scan.misnamed, scan.folders);
         let mut found = scan.found;
+        found.retain(|name, _| !self.excluded.iter().any(|path| self.root.join(name).starts_with(path)));
         for name in self.by_name.keys() {
             if !found.contains_key(&**name) {
                 found.insert(name.to_string(), None);
@@ -368,8 +380,8 @@ impl Files {
     /// Files whose names resemble those of manifests.
     pub(super) fn misnamed(&self) -> impl Iterator<Item = SkippedObject> {
         self.misnamed.iter().map(|name| SkippedObject {
-            object: ObjectRef::new("File", "", name.as_str()),
-            place: name.clone(),
+            object: ObjectRef::new("File", "", self.reader.prefix.clone() + name),
+            place: self.reader.prefix.clone() + name,
             reason: "not read: names of manifests end in .yaml, .yml or .json; rename it if it is one".to_owned(),
         })
     }
@@ -459,7 +471,7 @@ impl File {
                 self.manifests = Box::default();
                 self.problem = None;
             }
-            Err(error) => self.problem = Some(Box::new(error.problem(name))),
+            Err(error) => self.problem = Some(Box::new(error.problem(&reader.qualified(name)))),
         }
     }
 }

@@ -9,7 +9,7 @@ use ferrolb_api::DEFAULT_NAMESPACE;
 use ferrolb_config::{CONFIG_MAP, Kind, ObjectRef, Problem, Resources, covers, is_older_form};
 
 use super::files::{FileEvents, Files, Presence};
-use super::manifest::{Content, Manifest};
+use super::manifest::{Content, Manifest, Reader, Selection};
 use crate::cluster::{Cluster, SkippedObject};
 use crate::component::Component;
 use crate::endpoint::{Endpoint, merge_endpoints};
@@ -26,7 +26,7 @@ const METALLB_NAMESPACE: &str = "metallb-system";
 pub fn load(path: &Path, namespace: Option<&str>) -> Result<Cluster, SourceError> {
     let mut files = files(path, Component::Cli)?;
     read_directory(path, &mut files)?;
-    Ok(combine(&files, namespace))
+    Ok(combine(&[files], namespace))
 }
 
 /// Manifests that were read once, to be checked.
@@ -42,24 +42,42 @@ pub struct Manifests {
     pub unread: Vec<Problem>,
 }
 
-/// Reads a directory or a single file once, with Calico's resources.
+/// Reads directories and single files once, with Calico's resources. The Helm values in the single files are merged in their order.
 ///
 /// # Errors
-/// The directory cannot be read, or nothing is at `path`.
-pub fn load_manifests(path: &Path, namespace: Option<&str>) -> Result<Manifests, SourceError> {
-    let root = if path.is_dir() { &canonical(path)? } else { path };
-    let mut files = Files::new(root, Component::CalicoSpeaker);
-    files.reader.values = Some(Vec::new());
-    if path.is_dir() {
-        read_directory(path, &mut files)?;
-    } else {
-        files.read_single(path).map_err(|error| SourceError::Directory(path.to_owned(), error))?;
+/// A directory cannot be read, or nothing is at a path.
+pub fn load_manifests(paths: &[PathBuf], namespace: Option<&str>) -> Result<Manifests, SourceError> {
+    let mut all = Vec::new();
+    let mut layers = Vec::new();
+    let mut values_files = Vec::new();
+    // A pipe has no canonical path.
+    let roots: Vec<PathBuf> =
+        paths.iter().map(|path| path.canonicalize().unwrap_or_else(|_pipe| path.clone())).collect();
+    for (index, (path, root)) in paths.iter().zip(&roots).enumerate() {
+        // A path that is named twice counts at its last place, where its values override.
+        if roots.iter().skip(index + 1).any(|later| later == root) {
+            continue;
+        }
+        let mut files = read_path(path, root, &roots)?;
+
+        let Reader { values, layers: own, prefix, .. } = &mut files.reader;
+        let places =
+            values.iter().flatten().map(|(object, _)| &*object.name).chain(own.iter().map(|(place, _)| &**place));
+        let folder = if path.is_dir() { root } else { root.parent().unwrap_or(root) };
+        values_files.extend(places.map(|place| folder.join(place.strip_prefix(&**prefix).unwrap_or(place))));
+        layers.append(own);
+        all.push(files);
     }
-    let cluster = combine(&files, namespace);
+    if !layers.is_empty() {
+        let mut merged = to_check(Path::new(""));
+        merged.add_values(layers);
+        all.push(merged);
+    }
+    let cluster = combine(&all, namespace);
 
     let skipped: BTreeSet<&ObjectRef> = cluster.skipped.iter().map(|skipped| &skipped.object).collect();
     let mut used = Vec::new();
-    for (manifest, _) in files.manifests() {
+    for (manifest, _) in all.iter().flat_map(Files::manifests) {
         let is_used = matches!(
             manifest.content,
             Content::Service(..) | Content::Endpoints(..) | Content::Node(_) | Content::Config(_) | Content::Block(_)
@@ -69,14 +87,42 @@ pub fn load_manifests(path: &Path, namespace: Option<&str>) -> Result<Manifests,
         }
     }
 
-    let values = files.reader.values.unwrap_or_default();
-    let mut unread = files.reader.unread;
+    let (mut values, mut unread) = (Vec::new(), Vec::new());
+    for files in all {
+        values.extend(files.reader.values.unwrap_or_default());
+        unread.extend(files.reader.unread);
+    }
     unread.retain(|reference| {
         // A path starts at a folder that is not known here, such as Argo CD's `$values`.
         let path: PathBuf = reference.value.split('/').skip_while(|part| part.starts_with(['$', '.'])).collect();
-        path.file_name().is_none() || !values.iter().any(|(file, _)| root.join(&*file.name).ends_with(&path))
+        path.file_name().is_none() || !values_files.iter().any(|file| file.ends_with(&path))
     });
     Ok(Manifests { cluster, used, values, unread })
+}
+
+/// Reads one of the paths to check. `roots` are the canonical forms of all of them, and `root` is its own.
+fn read_path(path: &Path, root: &Path, roots: &[PathBuf]) -> Result<Files, SourceError> {
+    let mut files = to_check(root);
+    let is_alone = roots.len() == 1;
+    if !is_alone {
+        let folder = if path.is_dir() { path } else { path.parent().unwrap_or(path) };
+        files.reader.prefix = folder.join("").display().to_string();
+    }
+
+    if path.is_dir() {
+        files.excluded = roots.iter().filter(|other| *other != root && other.starts_with(root)).cloned().collect();
+        read_directory(path, &mut files)?;
+    } else {
+        files.reader.selection = if is_alone { Selection::File } else { Selection::Layer };
+        files.read_single(path).map_err(|error| SourceError::Directory(path.to_owned(), error))?;
+    }
+    Ok(files)
+}
+
+fn to_check(root: &Path) -> Files {
+    let mut files = Files::new(root, Component::CalicoSpeaker);
+    files.reader.values = Some(Vec::new());
+    files
 }
 
 fn read_directory(path: &Path, files: &mut Files) -> Result<(), SourceError> {
@@ -100,18 +146,22 @@ pub(super) fn canonical(path: &Path) -> Result<PathBuf, SourceError> {
 }
 
 /// The state that all files together describe.
-pub(super) fn combine(files: &Files, namespace: Option<&str>) -> Cluster {
-    let (problems, skipped) = (files.problems().cloned().collect(), files.misnamed().collect());
+pub(super) fn combine(all: &[Files], namespace: Option<&str>) -> Cluster {
+    let Some(component) = all.first().map(Files::component) else { return Cluster::default() };
+    let statuses = || all.iter().flat_map(Files::statuses);
+    let problems = all.iter().flat_map(Files::problems).cloned().collect();
+    let skipped = all.iter().flat_map(Files::misnamed).collect();
     let mut cluster = Cluster { problems, skipped, ..Cluster::default() };
-    cluster.problems.extend(files.statuses().filter_map(|manifest| manifest.problem.as_deref().cloned()));
-    cluster.pool_statuses = files.statuses().filter_map(Manifest::pool_status).collect();
-    cluster.node_networks = files.statuses().filter_map(Manifest::node_network).collect();
+    cluster.problems.extend(statuses().filter_map(|manifest| manifest.problem.as_deref().cloned()));
+    cluster.pool_statuses = statuses().filter_map(Manifest::pool_status).collect();
+    cluster.node_networks = statuses().filter_map(Manifest::node_network).collect();
 
     let mut seen: HashMap<&ObjectRef, &Position> = HashMap::new();
     let mut services: Vec<(ObjectKey, Arc<Service>)> = Vec::new();
     let mut endpoints: BTreeMap<ObjectKey, Arc<Vec<Endpoint>>> = BTreeMap::new();
     let mut configuration: Vec<&Manifest> = Vec::new();
-    for (manifest, presence) in files.manifests() {
+    let mut repeated_secrets = Vec::new();
+    for (manifest, presence) in all.iter().flat_map(Files::manifests) {
         if presence == Presence::Gone && seen.contains_key(&manifest.object) {
             continue;
         }
@@ -121,12 +171,9 @@ pub(super) fn combine(files: &Files, namespace: Option<&str>) -> Cluster {
         let named = !manifest.object.name.is_empty() && counts;
         if named && let Some(first) = seen.insert(&manifest.object, &manifest.position) {
             let message = format!("is defined in {first} and again in {}; remove one of the two", manifest.position);
-            cluster.problems.push(Problem::new(
-                manifest.object.clone(),
-                "metadata.name",
-                &*manifest.object.name,
-                message,
-            ));
+            let is_secret = matches!(manifest.content, Content::Secret(_));
+            let problems = if is_secret { &mut repeated_secrets } else { &mut cluster.problems };
+            problems.push(Problem::new(manifest.object.clone(), "metadata.name", &*manifest.object.name, message));
             continue;
         }
         match &manifest.content {
@@ -152,15 +199,18 @@ pub(super) fn combine(files: &Files, namespace: Option<&str>) -> Cluster {
     }
     // Built at once: a B-tree that grows in order is half empty.
     cluster.services = services.into_iter().collect();
-    for (key, status) in files.statuses().filter_map(Manifest::service_status) {
-        if !files.component().runs_on_every_node() && !cluster.services.contains_key(&key) {
+    for (key, status) in statuses().filter_map(Manifest::service_status) {
+        if !component.runs_on_every_node() && !cluster.services.contains_key(&key) {
             cluster.vanished.extend(status.ips.iter().map(|ip| (*ip, key.clone())));
         }
     }
     cluster.endpoints = endpoints.into_iter().collect();
     cluster.blocks.sort_unstable();
     configure(&mut cluster, &configuration, namespace);
-    cluster.resources.calico = files.component().understands(Kind::CalicoBgpPeer);
+    // Other Secrets belong to applications, which may get their namespaces only when they are applied.
+    repeated_secrets.retain(|problem| cluster.resources.refers_to_secret(&problem.object.name));
+    cluster.problems.append(&mut repeated_secrets);
+    cluster.resources.calico = component.understands(Kind::CalicoBgpPeer);
     cluster
 }
 

@@ -159,8 +159,25 @@ pub(super) struct Reader {
     pub(super) values: Option<Vec<(ObjectRef, Value)>>,
     /// The values that releases take from elsewhere.
     pub(super) unread: Vec<Problem>,
+    /// How the files were chosen.
+    pub(super) selection: Selection,
+    /// The values of named files that wait for [`Reader::merged_values`], each with its place.
+    pub(super) layers: Vec<(String, Value)>,
+    /// The text before the name of each file in messages.
+    pub(super) prefix: String,
     interner: Interner,
     position: Position,
+}
+
+/// The way in which files were chosen, which decides what their Helm values mean.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Selection {
+    /// All files of a folder. It may have the values of other charts.
+    Folder,
+    /// One named file.
+    File,
+    /// A named file among several paths. Its values override those of earlier files.
+    Layer,
 }
 
 // === impl Reader ===
@@ -171,6 +188,9 @@ impl Reader {
             component,
             values: None,
             unread: Vec::new(),
+            selection: Selection::Folder,
+            layers: Vec::new(),
+            prefix: String::new(),
             interner: Interner::default(),
             position: Position::default(),
         }
@@ -178,7 +198,7 @@ impl Reader {
 
     /// The manifests in a part of `file`. Lists are unfolded.
     pub(super) fn manifests(&mut self, part: &Part, file: &Arc<str>) -> Vec<Manifest> {
-        self.position = Position { file: Arc::clone(file), document: part.document, item: part.item };
+        self.position = Position { file: self.qualified(file), document: part.document, item: part.item };
         let document = &part.value;
         match document {
             Value::Null => Vec::new(),
@@ -189,6 +209,22 @@ impl Reader {
                 vec![self.without_version(document).measured(document)]
             }
         }
+    }
+
+    /// The name of a file in messages.
+    pub(super) fn qualified(&self, file: &Arc<str>) -> Arc<str> {
+        if self.prefix.is_empty() { Arc::clone(file) } else { format!("{}{file}", self.prefix).into() }
+    }
+
+    /// The manifest of some layers of values, merged in their order.
+    pub(super) fn merged_values(&mut self, layers: Vec<(String, Value)>) -> Manifest {
+        let (places, layers): (Vec<String>, Vec<Value>) = layers.into_iter().unzip();
+        self.position = Position { file: places.join(" + ").into(), ..Position::default() };
+        let mut merged = Value::Null;
+        for layer in layers {
+            release::merge(&mut merged, layer);
+        }
+        self.helm_values(&merged)
     }
 
     fn manifest(&self, object: ObjectRef, content: Content) -> Manifest {
@@ -236,14 +272,14 @@ impl Reader {
     }
 
     fn is_status(&self) -> bool {
-        self.position.file.starts_with("status/")
+        self.position.file.strip_prefix(&self.prefix).is_some_and(|name| name.starts_with("status/"))
     }
 
     /// A document without `apiVersion`: Helm values, legacy configuration, or of another program.
     fn without_version(&mut self, document: &Value) -> Manifest {
         let (object, place) = (self.file(), self.position.to_string());
         if legacy::is_values(document) {
-            return self.helm_values(document);
+            return self.values_file(document);
         }
         // The text of MetalLB's ConfigMap.
         if document.get("address-pools").is_some() {
@@ -257,13 +293,27 @@ impl Reader {
         if self.values.is_some()
             && let Some(values) = legacy::meant_as_values(document)
         {
-            return self.helm_values(values);
+            return self.values_file(values);
         }
         let kind = document.get("kind").and_then(Value::as_str).filter(|_| document.get("metadata").is_some());
         if let Some(kind) = kind.filter(|kind| Kind::meant("", kind).is_some()) {
             return self.invalid(not_understood(&object, "", kind));
         }
         self.skipped(object, "not read: neither a Kubernetes object (it has no apiVersion) nor Helm values")
+    }
+
+    /// Helm values that are a document of their own.
+    fn values_file(&mut self, values: &Value) -> Manifest {
+        match self.selection {
+            Selection::Folder if self.values.is_some() && legacy::may_be_of_any_chart(values) => {
+                self.skipped(self.file(), "not read: these values may be another chart's; name the file to check them")
+            }
+            Selection::Folder | Selection::File => self.helm_values(values),
+            Selection::Layer => {
+                self.layers.push((self.position.to_string(), values.clone()));
+                self.manifest(self.file(), Content::Nothing)
+            }
+        }
     }
 
     fn helm_values(&mut self, values: &Value) -> Manifest {

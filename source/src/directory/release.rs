@@ -103,6 +103,19 @@ pub(super) fn values(release: &Value, object: &ObjectRef, unread: &mut Vec<Probl
     values
 }
 
+/// Lays a values file over earlier ones (`mergeMaps` in Helm 3.19). Mappings merge, and anything else replaces. A `null` stays, so
+/// that it removes the chart's default too.
+pub(super) fn merge(earlier: &mut Value, later: Value) {
+    match (earlier, later) {
+        (Value::Object(earlier), Value::Object(later)) => {
+            for (key, value) in later {
+                merge(earlier.entry(key).or_insert(Value::Null), value);
+            }
+        }
+        (earlier, later) => *earlier = later,
+    }
+}
+
 /// Applies a parameter as `helm --set` does (`typedVal` in Helm 3.19's `pkg/strvals`); `None`: it has a list, an escape or a variable.
 fn set(mut values: &mut Value, parameter: &Value) -> Option<()> {
     const LONGEST_NAME: usize = 128;

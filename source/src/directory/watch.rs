@@ -46,7 +46,7 @@ pub(super) fn watch(
     // The watcher starts before the first read, so no change is missed.
     files.refresh(now(), &seen).map_err(|error| SourceError::Directory(path.to_owned(), error))?;
     seen.all = false;
-    let (sender, receiver) = watch::channel(Arc::new(combine(&files, namespace.as_deref())));
+    let (sender, receiver) = watch::channel(Arc::new(combine(std::slice::from_ref(&files), namespace.as_deref())));
     let mut publisher = Publisher { files, namespace, sender, root: root.clone(), failure: None };
     tasks.spawn(async move {
         let _watcher = watcher;
@@ -106,7 +106,7 @@ impl Publisher {
             Ok(false) => {}
             Ok(true) => {
                 self.failure = None;
-                self.publish(combine(&self.files, self.namespace.as_deref()));
+                self.publish(combine(std::slice::from_ref(&self.files), self.namespace.as_deref()));
             }
             Err(error) => {
                 let folder = ObjectRef::new("Folder", "", self.root.display().to_string());

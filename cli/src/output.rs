@@ -8,6 +8,7 @@ use clap::ValueEnum;
 use clap::builder::{PossibleValue, TypedValueParser};
 use clap::error::ErrorKind;
 use ferrolb_config::Problem;
+use ferrolb_text::{printable, printable_lines};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -175,19 +176,6 @@ impl Printer {
 pub fn remark(text: fmt::Arguments<'_>) {
     // If stderr is closed, the message cannot be reported anywhere.
     drop(writeln!(io::stderr().lock(), "{}", printable_lines(&text.to_string())));
-}
-
-/// A text with its control characters escaped: users of any namespace can write events, and they must not steer a terminal.
-fn printable(text: &str) -> String {
-    let mut escaped = String::new();
-    for c in text.chars() {
-        if c.is_control() { escaped.extend(c.escape_default()) } else { escaped.push(c) }
-    }
-    escaped
-}
-
-fn printable_lines(text: &str) -> String {
-    text.split('\n').map(printable).collect::<Vec<_>>().join("\n")
 }
 
 /// A number with the singular or the plural.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use ferrolb_api::v1alpha1::{BGPSessionStatusStatus, NodeNetworkSpec, UnreachableNode};
 use ferrolb_api::v1beta1::IPAddressPoolStatus;
 use ferrolb_config::Kind;
-use ferrolb_text::{LONGEST_MESSAGE, excerpt};
+use ferrolb_text::{LONGEST_MESSAGE, excerpt, printable};
 use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -264,7 +264,7 @@ impl Writer {
     /// The event is lost.
     pub fn event(&self, event: &Event) -> Result<(), WriteError> {
         let mut event = event.clone();
-        event.message = excerpt(&event.message, LONGEST_MESSAGE).into_owned();
+        event.message = excerpt(&printable(&event.message), LONGEST_MESSAGE).into_owned();
         // Nothing limits the name of an invalid object in a directory.
         if event.object.name.len() > LONGEST_MESSAGE {
             event.object.name = excerpt(&event.object.name, LONGEST_MESSAGE).into();

@@ -9,6 +9,7 @@
 mod confusable;
 mod encoding;
 mod excerpt;
+mod printable;
 pub mod yaml;
 
 use std::fs::File;
@@ -18,6 +19,7 @@ use std::path::Path;
 pub use confusable::Confusable;
 pub use encoding::{EncodingError, decode, to_utf8};
 pub use excerpt::{LONGEST_MESSAGE, excerpt};
+pub use printable::{printable, printable_lines};
 
 /// Largest file that is read, in bytes: `kubectl get -o yaml` of 10,000 Services is half as large.
 pub const MAX_SIZE: u64 = 32 << 20;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ferrolb_daemon::server::Handle;
+use ferrolb_text::printable_lines;
 use http::header::{self, HeaderName, HeaderValue};
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::Full;
@@ -93,7 +94,7 @@ impl Handle for Site {
         }
 
         let (kind, body) = match (page, request.uri().path()) {
-            (Some(page), _) => ("html", html::render(&self.collector, &page).await.into_string()),
+            (Some(page), _) => ("html", printable_lines(&html::render(&self.collector, &page).await.into_string())),
             (None, "/page.css") => ("css", include_str!("assets/page.css").to_owned()),
             (None, "/page.js") => ("javascript", include_str!("assets/page.js").to_owned()),
             (None, "/favicon.ico") => return text(StatusCode::NO_CONTENT, ""),

@@ -307,9 +307,10 @@ async fn status_files_are_as_the_contract_says() {
         details: None,
     };
     writer.event(&event).unwrap();
-    writer.event(&event).unwrap();
+    writer.event(&Event { message: "eth\u{1b}[2J\n".to_owned(), ..event }).unwrap();
     let lines = fs::read_to_string(folder.path().join("status/events.jsonl")).unwrap();
     assert_eq!(lines.lines().count(), 2);
+    assert!(lines.contains(r"eth\\u{1b}[2J\\n"), "control characters become text: {lines}");
     let line: serde_json::Value = serde_json::from_str(lines.lines().next().unwrap()).unwrap();
     assert_eq!((&line["type"], &line["reason"]), (&"Normal".into(), &"IPAllocated".into()));
     assert_eq!(line["object"], serde_json::json!({"kind": "Service", "namespace": "default", "name": "web"}));

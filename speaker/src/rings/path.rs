@@ -107,6 +107,10 @@ impl Path {
         // This counts as silence, since the echo request may only have overtaken the segment.
         if answer == Answer::Lost {
             self.lost = ATTEMPTS;
+            // Switches count the segments that they drop for their source. So on a way that is given up, each ends a round of attempts.
+            if !self.is_unrefuted() && self.answer() == Some(Answer::Lost) {
+                self.unanswered = self.unanswered.checked_next_multiple_of(ATTEMPTS.into()).unwrap_or(u32::MAX);
+            }
             return;
         }
 

@@ -150,3 +150,19 @@ fn only_answers_remove_a_member_that_gossips_and_holds_connections() {
     fleet.run(1_300, 0.0);
     assert!(!fleet.passes_to(2) && !gets_datagrams(&fleet));
 }
+
+#[test]
+fn a_switch_that_drops_the_segments_sees_few_of_them_and_its_repair_is_noticed() {
+    let mut fleet = Fleet::new(0, 3);
+    let mut spec = fleet.rings.spec().clone();
+    spec.announced.extend([in_network(2, 2), in_network(2, 3)]);
+    fleet.rings.handle(fleet.now, Input::Spec(Box::new(spec)));
+
+    fleet.answer = Answer::Lost;
+    let probes = [30, 60, 60].map(|seconds| fleet.run(seconds, 0.0).len());
+    assert!(probes[0] <= 24 && probes[1] <= 6 && probes[2] <= 4, "{probes:?}");
+
+    fleet.answer = Answer::TwoWay;
+    fleet.run(36, 0.0);
+    assert!(fleet.is_usable(2) && fleet.is_usable(3));
+}

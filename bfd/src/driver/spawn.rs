@@ -61,10 +61,7 @@ fn request_realtime() -> bool {
     let fifo = ThreadSchedulePolicy::Realtime(RealtimeThreadSchedulePolicy::Fifo);
     let raised = set_thread_priority_and_policy(thread_native_id(), priority, fifo);
     if let Err(error) = &raised {
-        tracing::warn!(
-            error = ?error,
-            "no real-time priority for BFD: intervals below 50 ms are not safe on a busy host; grant CAP_SYS_NICE"
-        );
+        tracing::warn!(error = ?error, "the kernel denies real-time priority for BFD: intervals below 50 ms are not safe on a busy host");
     }
     raised.is_ok()
 }

@@ -42,6 +42,11 @@ pub(super) fn has_net_admin() -> bool {
     capabilities(None).is_ok_and(|sets| sets.effective.contains(CapabilitySet::NET_ADMIN))
 }
 
+/// Whether the process has `SYS_NICE`, by which a user asks for real-time priority.
+pub(super) fn has_sys_nice() -> bool {
+    capabilities(None).is_ok_and(|sets| sets.effective.contains(CapabilitySet::SYS_NICE))
+}
+
 /// Reads the sysctls of some interfaces. The files stay open for the thread's next call, since opening takes most of the time.
 pub(super) fn read_sysctls<'a>(interfaces: impl IntoIterator<Item = &'a str>) -> Sysctls {
     thread_local!(static FILES: RefCell<BTreeMap<String, File>> = RefCell::default());

@@ -7,7 +7,7 @@ use thread_priority::{
     thread_native_id,
 };
 
-/// Calls `start`, whose threads inherit the lowest real-time priority if the process may use it (`CAP_SYS_NICE`); otherwise that is logged.
+/// Calls `start`, whose threads inherit the lowest real-time priority if the process may use it (`CAP_SYS_NICE`), which is optional.
 /// `start` runs on a thread of its own, so that the caller keeps its priority.
 ///
 /// # Errors
@@ -17,7 +17,7 @@ pub(super) fn in_real_time<T: Send>(start: impl FnOnce() -> T + Send) -> io::Res
         let lowest = ThreadPriority::from_posix(ScheduleParams { sched_priority: 1 });
         let round_robin = ThreadSchedulePolicy::Realtime(RealtimeThreadSchedulePolicy::RoundRobin);
         if let Err(error) = set_thread_priority_and_policy(thread_native_id(), lowest, round_robin) {
-            tracing::info!(error = ?error, "no real-time priority for gossip and ARP");
+            tracing::debug!(error = ?error, "no real-time priority for gossip and ARP");
         }
         start()
     };

@@ -16,6 +16,7 @@ use jiff::Timestamp;
 use tokio::sync::watch;
 
 use crate::node::{BgpConfig, Observation};
+use crate::run::host::has_sys_nice;
 
 /// The running BGP and BFD of this node.
 #[derive(Debug)]
@@ -80,7 +81,7 @@ impl BgpSpeaker {
     /// Sets the BFD sessions.
     pub(in crate::run) fn set_bfd(&mut self, sessions: BTreeMap<BfdPeer, Parameters>) {
         if self.bfd.is_none() && !sessions.is_empty() {
-            match bfd_driver::spawn(bfd_driver::Options::default()) {
+            match bfd_driver::spawn(bfd_driver::Options { realtime: has_sys_nice() }) {
                 Ok(handle) => {
                     let status = handle.observed();
                     self.bfd = Some((handle, status));

@@ -320,7 +320,7 @@ async fn an_upgrade_fails_only_if_it_forgets_what_a_service_depends_on() {
         let passes = |names| drop(upgrade(names, "--reset-values").unwrap());
         let lacks = |names, key: &str| {
             let error = upgrade(names, "--reset-values").unwrap_err();
-            assert!(error.contains(&format!("--set-json '{key}=")) && error.contains("--reuse-values"), "{error}");
+            assert!(refused_paths(&error).contains(&key) && error.contains("--reuse-values"), "{error}");
         };
         let create = async |name: &str, class: &str| {
             let spec = format!("{{type: LoadBalancer, ports: [{{port: 80}}], loadBalancerClass: {class}}}");
@@ -455,7 +455,11 @@ async fn forget_and_remove_each_value(helm: Option<Helm>, installed: &Path) {
             let mut flags = [&all[..index], &all[index + 1..]].concat();
             let error = upgrade(&today, &flags).unwrap_err();
             assert_eq!(refused_paths(&error), [*path], "{error}");
-            assert!(error.contains(&format!("--set-json '{path}={removal}'")) && !error.contains("hunter"), "{error}");
+            assert!(error.contains(&format!(" to {removal}")) && !error.contains("hunter"), "{error}");
+            assert!(
+                error.contains("values file") && !error.contains("--set-json"),
+                "Helm 3.9 lacks that flag: {error}"
+            );
 
             flags.extend([set_json(path, removal), "--dry-run=server".to_owned()]);
             upgrade(&today, &flags).unwrap_or_else(|error| panic!("{path}: {error}"));

@@ -33,23 +33,23 @@ defaults. Like added-values.yaml, this file is rendered before all others.
 {{- range $path := $omitted }}
   {{- $guard := get $guards $path }}
   {{- $default := toJson $guard.default }}
-  {{- $flag := printf "--set-json '%s=%s'" $path $default }}
+  {{- $note := "" }}
   {{- /* Helm merges a mapping with the one that it reuses. */}}
-  {{- if eq $default "{}" }}{{ $flag = print $flag " (if you reuse values, set each of its keys to null)" }}{{ end }}
+  {{- if eq $default "{}" }}{{ $note = " (if you reuse values, set each of its keys to null)" }}{{ end }}
   {{- if not $guard.use }}
     {{- $effect := ternary "use the default" "remove it from the nodes" (not $guard.staysNull) }}
-    {{- $lines = append $lines (printf "%s: set it to %s to keep it, or to %s to %s: %s" $path (get $installed $path | toJson) $default $effect $flag) }}
+    {{- $lines = append $lines (printf "%s: set it to %s to keep it, or to %s to %s%s" $path (get $installed $path | toJson) $default $effect $note) }}
   {{- else if hasKey $uses $path }}
     {{- /* These values are not shown, since they may have passwords. */}}
-    {{- $lines = append $lines (printf "%s: %s. To remove it on purpose, set it to %s: %s" $path (get $uses $path) $default $flag) }}
+    {{- $lines = append $lines (printf "%s: %s. To remove it on purpose, set it to %s%s" $path (get $uses $path) $default $note) }}
   {{- end }}
 {{- end }}
 {{- range include "ferrolb.peersWithoutPassword" $change | fromJsonArray }}
-  {{- $line := `%s.password: peer %s has a password. To remove it on purpose, set it to "": --set-json '%s.password=""'` }}
-  {{- $lines = append $lines (printf $line .path (or .name .router) .path) }}
+  {{- $line := `%s.password: peer %s has a password. To remove it on purpose, set it to ""` }}
+  {{- $lines = append $lines (printf $line .path (or .name .router)) }}
 {{- end }}
 {{- if $lines }}
-  {{- $remedy := "Pass your values again with --values, or add --reuse-values. `helm get values %s --namespace %s` prints them." }}
+  {{- $remedy := "Set these in your values file and pass it with --values, or add --reuse-values. `helm get values %s --namespace %s` prints them." }}
   {{- fail (printf "this upgrade lacks values of the installed release:\n- %s\n%s" (join "\n- " $lines) (printf $remedy .Release.Name .Release.Namespace)) }}
 {{- end }}
 

@@ -134,10 +134,6 @@ fault_codes! {
     Remedy:
     /// Restore the node's connection to the API server. If the request was forbidden, apply this release's roles.
     WatchFailed: Fault, 10;
-    /// A speaker cannot write a status object or its [NodeHealthReport](failures.md#marking-pods-as-not-ready).
-    Remedy:
-    /// Read the API server's error in the message. Apply this release's CRDs and roles if one is missing.
-    WriteFailed: Fault, 0;
     /// A speaker's [gossip key](operations.md#keys-and-rotation) has become invalid or was deleted. The speaker keeps its last key, but
     /// would have none after a restart.
     Remedy:
@@ -160,6 +156,10 @@ fault_codes! {
     Remedy:
     /// Correct the field that the message names, or create the missing object. `ferrolb validate` checks the manifests.
     Configuration: Fault, 0;
+    /// A speaker cannot write a status object or its [NodeHealthReport](failures.md#marking-pods-as-not-ready).
+    Remedy:
+    /// Read the API server's error in the message. Apply this release's CRDs and roles if one is missing.
+    WriteFailed: Fault, 0;
     /// A Node's InternalIP or podCIDR is missing, or [contradicts](routes.md#mistakes-in-node-objects) another Node or the network.
     Remedy:
     /// Delete a Node that is left over. Correct an address with the kubelet's `--node-ip`. For another podCIDR, remove the node
@@ -291,7 +291,7 @@ fault_codes! {
     /// If a Linux node should have a speaker, compare its taints and labels with `speaker.tolerations` and
     /// `speaker.nodeSelector`.
     WithoutSpeaker: Remark, 30;
-    /// A Service has no ready endpoint, so its address is not announced.
+    /// A Service has no ready endpoint, so it is not announced.
     Remedy:
     /// Check the Service's selector, and the readiness of its pods.
     NoEndpoints: Remark, 30;

@@ -71,9 +71,14 @@ pub(super) fn check(now: Time, node: &Node, drivers: &DriverState, faults: &mut 
 
 fn unannounced(
     node: &Node,
-    UnannouncedAddress { service, address, has_endpoints, reason }: &UnannouncedAddress,
+    UnannouncedAddress { service, address, has_endpoints, is_announced_for_other, reason }: &UnannouncedAddress,
 ) -> Fault {
     let pool = node.snapshot().config.as_ref().and_then(|config| config.pool_of(&[*address]));
+    let message = if *is_announced_for_other {
+        format!("{address} is announced only for another Service: {reason}")
+    } else {
+        format!("no node announces {address}: {reason}")
+    };
     let (code, message) = match pool.and_then(|pool| pool.labels.get(ANNOUNCED_BY)) {
         Some(program) => (
             FaultCode::AnnouncedElsewhere,
@@ -86,8 +91,8 @@ fn unannounced(
                  kubectl label nodes --all {EXCLUDE_LABEL}-"
             ),
         ),
-        None if *has_endpoints => (FaultCode::NotAnnounced, format!("no node announces {address}: {reason}")),
-        None => (FaultCode::NoEndpoints, format!("no node announces {address}: {reason}")),
+        None if *has_endpoints => (FaultCode::NotAnnounced, message),
+        None => (FaultCode::NoEndpoints, message),
     };
     Fault { address: Some(*address), ..Fault::new(code, "Service", service, message) }
 }

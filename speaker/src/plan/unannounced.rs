@@ -1,6 +1,6 @@
 //! Services and addresses that no node announces over any protocol.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ferrolb_config::Config;
@@ -24,6 +24,8 @@ pub struct UnannouncedAddress {
     pub address: IpAddr,
     /// Whether the Service has an endpoint that can serve. One that is scaled to zero has none, and is not announced on purpose.
     pub has_endpoints: bool,
+    /// Whether the address is announced for another Service that shares it.
+    pub is_announced_for_other: bool,
     /// The reason, as a sentence.
     pub reason: String,
 }
@@ -71,7 +73,24 @@ pub fn unannounced_addresses(
             Some(_) => protocol_reasons(snapshot, plan, &mut eligibility, service, verdicts),
         };
         let reason = reason + &stranded_route(&plan.bgp, *address);
-        found.push(UnannouncedAddress { service: key.clone(), address: *address, has_endpoints, reason });
+        found.push(UnannouncedAddress {
+            service: key.clone(),
+            address: *address,
+            has_endpoints,
+            is_announced_for_other: false,
+            reason,
+        });
+    }
+
+    if found.is_empty() {
+        return found;
+    }
+
+    let unannounced: BTreeSet<_> = found.iter().map(|each| (each.address, &each.service)).collect();
+    let announced = plan.verdicts.iter().filter(|verdict| !unannounced.contains(&(verdict.address, &verdict.service)));
+    let announced: BTreeSet<IpAddr> = announced.map(|verdict| verdict.address).collect();
+    for each in &mut found {
+        each.is_announced_for_other = announced.contains(&each.address);
     }
     found
 }

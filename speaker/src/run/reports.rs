@@ -32,7 +32,8 @@ const ERROR_VALID: Duration = Duration::from_secs(30);
 /// The failed writes of one kind of report since its last success.
 #[derive(Debug)]
 struct Failure {
-    first_error: String,
+    /// The latest error of one object. It stands for the others, so that the message of the fault changes only with the cause.
+    error: WriteError,
     first: Instant,
     last: Instant,
 }
@@ -68,12 +69,17 @@ impl Results {
         let before = failures.remove(&kind).filter(|failure| now() < failure.last + ERROR_VALID);
         let Err(error) = result else { return };
 
-        let failure = before.unwrap_or_else(|| {
-            let first_error = ferrolb_daemon::error_chain(&error);
-            tracing::warn!(error = first_error, "status or event could not be written");
-            Failure { first_error, first: now(), last: now() }
-        });
-        failures.insert(kind, Failure { last: now(), ..failure });
+        let (error, first) = match before {
+            Some(before) if before.error.what == error.what || before.error.class != error.class => {
+                (error, before.first)
+            }
+            Some(before) => (before.error, before.first),
+            None => {
+                tracing::warn!(error = ferrolb_daemon::error_chain(&error), "status or event could not be written");
+                (error, now())
+            }
+        };
+        failures.insert(kind, Failure { error, first, last: now() });
         self.lose(report);
     }
 
@@ -123,9 +129,9 @@ impl Queue {
     /// The errors of the kinds of report whose writes keep failing.
     pub(super) fn errors(&self) -> Vec<String> {
         let mut errors = Vec::new();
-        for Failure { first_error, first, last } in self.results.failures.lock().values() {
+        for Failure { error, first, last } in self.results.failures.lock().values() {
             if *first + FAILS_FOR <= *last && now() < *last + ERROR_VALID {
-                errors.push(first_error.clone());
+                errors.push(ferrolb_daemon::error_chain(error));
             }
         }
         errors
@@ -187,7 +193,7 @@ fn entries(unreachable: &BTreeMap<NodeName, Unreachable>, now: Instant, time: Ti
 mod tests {
     use std::fs;
 
-    use ferrolb_source::{ObjectKey, Protocol};
+    use ferrolb_source::{ObjectKey, Protocol, WriteErrorClass};
 
     use super::*;
 
@@ -200,6 +206,20 @@ mod tests {
         let seconds = |time: &MicroTime| time.0.as_second() - 1_700_000_000;
         assert_eq!((seconds(&reported[0].since), seconds(&reported[0].checked)), (-7, -2));
         assert_eq!(reported[0].node, "n1");
+    }
+
+    #[test]
+    fn the_error_of_a_failure_follows_its_cause_and_not_its_objects() {
+        let results = Results::default();
+        let fail = |what: &str, class, cause: &str| {
+            let error = WriteError { what: what.to_owned(), class, retry_after: None, source: cause.into() };
+            results.written(Report::Health(BTreeMap::new()), Err(error));
+            results.failures.lock().values().map(|it| ferrolb_daemon::error_chain(&it.error)).collect::<String>()
+        };
+        fail("a", WriteErrorClass::Refused, "is terminating");
+        assert_eq!(fail("b", WriteErrorClass::Refused, "is terminating"), "cannot write a: is terminating");
+        assert_eq!(fail("b", WriteErrorClass::Gone, "not found"), "cannot write b: not found");
+        assert_eq!(fail("b", WriteErrorClass::Gone, "no namespace"), "cannot write b: no namespace");
     }
 
     #[tokio::test]

@@ -402,3 +402,29 @@ fn a_legacy_config_map_is_named_while_it_is_in_force_beside_resources() {
     assert_eq!(named("config-backup", "10.0.0.0/24", true), None, "the resources have replaced it");
     assert_eq!(named("config", "10.7.0.0/24", false), None, "it is the only configuration");
 }
+
+#[test]
+fn a_service_without_pods_does_not_call_a_shared_address_unannounced() {
+    let mut world = World::new();
+    world.claim("node-b", 1);
+    world.serve("idle", VIP);
+    world.cluster.endpoints.remove(&ObjectKey::new("default", "idle"));
+    let messages = |world: &World| {
+        let faults = faults_of(&world.machine("node-a", start()).0);
+        faults
+            .into_iter()
+            .filter(|fault| fault.code == FaultCode::NoEndpoints)
+            .map(|fault| fault.message)
+            .collect::<Vec<_>>()
+    };
+    let reason = "the Service has no endpoint that can serve";
+    assert_eq!(messages(&world), [format!("10.0.0.1 is announced only for another Service: {reason}")]);
+
+    world.cluster.endpoints.remove(&web());
+    assert_eq!(messages(&world), vec![format!("no node announces 10.0.0.1: {reason}"); 2]);
+}
+
+#[test]
+fn a_missing_crd_comes_before_the_writes_that_fail_for_it() {
+    assert!(FaultCode::Configuration < FaultCode::WriteFailed);
+}

@@ -68,12 +68,16 @@ pub(crate) fn merge(answers: &Answers<Status>, is_whole: bool) -> Vec<ClusterFau
 
     let mut merged = unannounced_everywhere(answers, &reporters);
     let outvoted = outvoted(&reporters);
+    let cut_off = missing_only_living_nodes(answers);
     let down = down_nodes(answers);
     let answered = answers.iter().count();
     for (mut fault, mut nodes) in reporters {
         // To a node that is cut off, the pods of all others seem down.
         let is_of_minority = fault.code == FaultCode::EndpointsDown && nodes.len() * 2 < answered;
-        let is_refuted = is_of_minority || outvoted.contains(&fault) || is_used_by_speaker(answers, &fault, &nodes);
+        let is_of_cut_off =
+            fault.code == FaultCode::StaleRoute && nodes.iter().all(|node| cut_off.contains(node.as_str()));
+        let is_refuted =
+            is_of_minority || is_of_cut_off || outvoted.contains(&fault) || is_used_by_speaker(answers, &fault, &nodes);
         if fault.code == FaultCode::NotAnnounced || is_refuted {
             continue;
         }
@@ -89,7 +93,9 @@ pub(crate) fn merge(answers: &Answers<Status>, is_whole: bool) -> Vec<ClusterFau
         }
 
         let is_of_reporter = nodes.iter().map(String::as_str).eq(fault.name_of("Node"));
-        let is_seen_by_all = [FaultCode::Pending, FaultCode::NoSpeaker, FaultCode::EndpointsDown].contains(&fault.code);
+        let is_seen_by_all =
+            [FaultCode::Pending, FaultCode::NoSpeaker, FaultCode::EndpointsDown, FaultCode::StaleRoute]
+                .contains(&fault.code);
         if !answers.cluster || is_of_reporter || is_seen_by_all {
             nodes.clear();
         }
@@ -178,6 +184,20 @@ fn is_used_by_speaker(answers: &Answers<Status>, fault: &Fault, reporters: &BTre
             let is_announced = verdict.announce && verdict.protocol == Protocol::Layer2;
             is_announced && fault.address == Some(verdict.address) && !reporters.contains(node)
         })
+}
+
+/// The speakers that miss some nodes in gossip, all of which have answered.
+fn missing_only_living_nodes(answers: &Answers<Status>) -> BTreeSet<&str> {
+    let living: BTreeSet<&str> = answers.iter().map(|(node, _)| node).collect();
+    let mut speakers = BTreeSet::new();
+    for (node, status) in answers.iter() {
+        let of_gossip = status.faults.iter().flatten().filter(|fault| fault.code == FaultCode::NoSpeaker);
+        let missing: BTreeSet<&str> = of_gossip.filter_map(|fault| fault.name_of("Node")).collect();
+        if !missing.is_empty() && missing.is_subset(&living) {
+            speakers.insert(node);
+        }
+    }
+    speakers
 }
 
 /// The gossip faults whose reporters are all blamed for the same by more nodes. A node with a bad cable sees every other node fail.
@@ -289,6 +309,17 @@ mod tests {
             lines(&cluster([("a", says()), ("b", says()), ("c", ready(&[]))])),
             ["endpointsDown Service a/b down"]
         );
+    }
+
+    #[test]
+    fn one_speaker_is_enough_for_a_stale_route_unless_the_failed_node_answers() {
+        let has_fault = |of_c| {
+            let knows = ready(&[fault("staleRoute", "Service a/b", "stale"), fault("noSpeaker", "Node c", "?")]);
+            let answers = cluster([("a", knows), ("b", ready(&[])), ("c", of_c), ("d", ready(&[]))]);
+            lines(&answers).contains(&"staleRoute Service a/b stale".to_owned())
+        };
+        assert!(has_fault(Err(ExecError::Failed("no answer".to_owned()))));
+        assert!(!has_fault(ready(&[])));
     }
 
     #[test]

@@ -144,11 +144,15 @@ fn services(answers: &Answers<Status>, faults: &[ClusterFault], printer: Printer
     }
     let mut unannounced = BTreeMap::new();
     let mut outages = BTreeMap::new();
+    let mut stale_routes = BTreeMap::new();
     let codes = [FaultCode::NotAnnounced, FaultCode::NoEndpoints, FaultCode::AnnouncedElsewhere];
     for ClusterFault { fault, .. } in faults {
         let Some(service) = fault.name_of("Service") else { continue };
         match fault.address {
             Some(address) if codes.contains(&fault.code) => unannounced.insert((service, address.to_string()), fault),
+            Some(address) if fault.code == FaultCode::StaleRoute => {
+                stale_routes.insert((service, address.to_string()), fault)
+            }
             None if fault.code == FaultCode::EndpointsDown => outages.insert(service, fault),
             _ => None,
         };
@@ -162,7 +166,8 @@ fn services(answers: &Answers<Status>, faults: &[ClusterFault], printer: Printer
             Some(fault) if verdicts.iter().all(|(_, it)| !it.announce) => ("-".to_owned(), fault.message.clone()),
             _ => announcers(answers, verdicts, printer),
         };
-        if let Some(fault) = outages.get(service.as_str()) {
+        let stale_route = stale_routes.get(&(service.as_str(), address.clone())).filter(|_| remark.is_empty());
+        if let Some(fault) = outages.get(service.as_str()).or(stale_route) {
             remark = printer.mark(false, &fault.message);
         }
         rows.push(vec![service.clone(), address.clone(), by, remark]);
@@ -240,6 +245,16 @@ mod tests {
         let over_bgp = json!({"service": "default/web", "address": "192.0.2.1", "protocol": "bgp", "announce": true, "reason": ""});
         let answers = cluster([("a", Ok(node(&[verdict("a", true, "owner: it is"), over_bgp])))]);
         assert_eq!(rows(&services(&answers, &[], Printer::new(Format::Table)))[1], "default/web 192.0.2.1 a; a (BGP)");
+    }
+
+    #[test]
+    fn an_address_with_a_stale_route_does_not_look_healthy() {
+        let over_bgp = json!({"service": "default/web", "address": "192.0.2.1", "protocol": "bgp", "announce": true, "reason": ""});
+        let mut status = node(&[over_bgp]);
+        status["faults"] = json!([{"code": "staleRoute", "object": "Service default/web", "address": "192.0.2.1", "message": "stale"}]);
+        let answers = cluster([("a", Ok(status))]);
+        let table = services(&answers, &faults::merge(&answers, true), Printer::new(Format::Table));
+        assert_eq!(rows(&table)[1], "default/web 192.0.2.1 a (BGP) stale");
     }
 
     #[test]

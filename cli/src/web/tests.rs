@@ -65,6 +65,17 @@ fn answers_of_different_moments_show_no_false_fault_and_a_partition_shows_both_o
 }
 
 #[test]
+fn an_address_with_a_stale_route_is_degraded() {
+    let now = now();
+    let mut state = state(&["a"]);
+    answer(&mut state, now, "a", ("a", 1), &[]);
+    let fault = Fault::new(FaultCode::StaleRoute, "Service", "default/web", "stale");
+    state.nodes.get_mut("a").unwrap().overview.status.faults =
+        Some(vec![Fault { address: Some([192, 0, 2, 1].into()), ..fault }]);
+    assert_eq!(shown(&state, now), (Health::Degraded, "a".to_owned(), vec![FaultCode::StaleRoute]));
+}
+
+#[test]
 fn the_address_of_an_owner_that_does_not_answer_is_unknown_and_the_next_node_lists_all() {
     let now = now();
     let mut state = state(&["a", "b", "c"]);

@@ -83,6 +83,7 @@ fn only_a_node_that_others_know_to_be_down_is_not_awaited() {
     let dead = cluster.ferrolb(&["status", "--node", "node-1", "--timeout", "10m"]);
     assert_eq!(dead.status.code(), Some(1));
     assert_eq!(rows(&dead)[1], "noAnswer Node node-1 node-1 is down since 01:53:01 UTC on 2026-03-01");
+    assert!(!rows(&dead).concat().contains("pods/exec"), "{dead:?}");
     assert!(rows(&dead).contains(&"node-1 down - - -".to_owned()), "{dead:?}");
 
     let slow = cluster.ferrolb(&["status", "--node", "node-2", "--timeout", "2s"]);

@@ -191,6 +191,33 @@ fn routers_have_ecmp_over_all_nodes_until_the_service_goes_and_bfd_removes_a_dea
     assert_eq!(times_established(&lab, "node-2"), established);
 }
 
+#[test]
+fn without_bfd_a_crash_is_a_fault_for_as_long_as_a_router_may_use_the_node() {
+    let values = "
+ipAddressPools: [{name: default, addresses: [10.10.52.0/24]}, {name: routed, addresses: [10.20.0.0/24], autoAssign: false}]
+l2Advertisements: [{name: lan, ipAddressPools: [default]}]
+bgpAdvertisements: [{name: routed, ipAddressPools: [routed]}]
+bgpPeers: [{name: tor, myASN: 64512, peerASN: 64601, peerAddress: 10.10.0.4, holdTime: 15s}]
+";
+    let Some(lab) = lab_without_bfd(Options { values: Some(values.to_owned()), ..Options::default() }) else { return };
+    service(&lab, "Cluster", &nodes(&lab));
+    let hops = |lab: &Lab| lab.next_hops("tor-1", VIPS[0].parse().unwrap()).unwrap().len();
+    lab.wait_for("the router uses all nodes", |lab| (hops(lab) == 3).then_some(())).unwrap();
+    let status = |lab: &Lab| ferrolb(lab, "node-1", &["status"]).ok();
+    lab.wait_for("node-1 knows that node-3 advertises", |lab| {
+        let explained = ferrolb(lab, "node-1", &["explain", "default/api"]).ok()?;
+        (explained.contains("node-3") && status(lab)?.contains("No faults")).then_some(())
+    })
+    .unwrap();
+
+    lab.kill("node-3").unwrap();
+    let message = "router tor may still route 10.20.0.0 to the failed node-3, for up to 15 s";
+    let during = lab.wait_for("status has the fault", |lab| status(lab).filter(|text| text.contains(message))).unwrap();
+    assert_eq!(during.matches("may still route").count(), 2, "as a fault, and beside its address: {during}");
+    lab.wait_for("the fault ends", |lab| status(lab).filter(|text| !text.contains("staleRoute"))).unwrap();
+    lab.wait_for("the router has dropped the node", |lab| (hops(lab) == 2).then_some(())).unwrap();
+}
+
 /// Records sessions and routes while a Service goes and comes; other programs read the files.
 fn recorded(lab: &Lab) {
     let folder = tempfile::tempdir().unwrap();

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// The nodes that have left gossip and stopped answering probes, each with the time of that verdict.
+/// The nodes that have left gossip and stopped answering probes, each with the time of its last contact.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DownNodes(pub BTreeMap<String, Timestamp>);
 

@@ -85,8 +85,7 @@ macro_rules! fault_codes {
 fault_codes! {
     /// A speaker does not answer: its node is down, its pod is not running, or its kubelet is unreachable.
     Remedy:
-    /// If the node is down, start it or [remove it](nodes.md#remove-a-node). Otherwise check the speaker's pod, your permission
-    /// for `pods/exec`, and that the API server reaches the kubelet.
+    /// Start a node that is down, or [remove it](nodes.md#remove-a-node). If it runs, check its speaker's pod and its kubelet.
     NoAnswer: Fault, 0;
     /// A Node is down, or has no speaker although it should have one.
     Remedy:
@@ -97,6 +96,10 @@ fault_codes! {
     Remedy:
     /// Start the node, or have the pod replaced with `kubectl delete pod --wait=false`. Run two pods on different nodes.
     EndpointsDown: Fault, 3;
+    /// A router may still send clients to a failed node, until its [hold time](bgp.md#without-bfd) and any restart time have ended.
+    Remedy:
+    /// Wait, or clear that node's session on the router. [BFD](bfd.md) or a lower `holdTime` shortens the next outage.
+    StaleRoute: Fault, 3;
     /// A link of a node [is dead, loses frames, or does not reach its gateway](failures.md#links).
     Remedy:
     /// Check the cable, switch port and VLAN of the link in the message, and whether the gateway answers ARP or NDP.

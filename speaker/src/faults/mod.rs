@@ -20,6 +20,7 @@ mod pods;
 mod return_path;
 mod sessions;
 mod speaker;
+mod stale_routes;
 mod subnets;
 mod uplinks;
 
@@ -53,6 +54,7 @@ pub fn of_node(now: Time, node: &Node, drivers: &DriverState) -> Vec<Fault> {
     if node.waits_for().is_none() {
         nodes::check(node, drivers, &mut faults);
         addresses::check(now, node, drivers, &mut faults);
+        stale_routes::check(now, node, &drivers.bgp, &mut faults);
         subnets::check(node, &mut faults);
         faults.extend(uplinks::unanswered_address(node));
     }

@@ -29,7 +29,7 @@ impl Node {
         &self.prober
     }
 
-    /// The nodes that are down, each with the time of that verdict. Only reports use them.
+    /// The nodes that are down, each with the time of its last contact. Only reports use them.
     pub fn down_nodes(&self) -> impl Iterator<Item = (&NodeName, Instant)> {
         let down = self.deaths.iter().filter(|(name, _)| !self.snapshot.host.is_isolated && self.is_still_down(name));
         down.map(|(name, since)| (name, *since))
@@ -102,8 +102,12 @@ impl Node {
 
         let mut deaths = std::mem::take(&mut self.deaths);
         deaths.retain(|name, _| self.is_still_down(name));
-        deaths.extend(dead.iter().map(|(name, silence)| (name.clone(), silence.since)));
+        for (name, silence) in &dead {
+            let in_gossip = self.snapshot.view.departures.get(name).and_then(|departure| departure.last_contact);
+            deaths.insert(name.clone(), self.prober.last_answer(name.as_str()).or(in_gossip).unwrap_or(silence.since));
+        }
         self.deaths = deaths;
+        self.follow_closed_sessions();
 
         let names: BTreeSet<NodeName> = dead.keys().cloned().collect();
         let lost_pods = self.find_lost_pods();

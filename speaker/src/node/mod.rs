@@ -9,6 +9,7 @@ mod disputes;
 mod facts;
 mod first_endpoints;
 mod former_nodes;
+mod former_sessions;
 mod hand_over;
 mod hold_down;
 mod interfaces;
@@ -52,6 +53,8 @@ use crate::plan::{HostState, NodePlan, Options, Ranks, Snapshot, TimerState, l2_
 pub use checkpoint::Checkpoint;
 use checks::LocalChecks;
 use conflicts::Conflicts;
+use former_sessions::FormerSessions;
+pub(crate) use former_sessions::Retention;
 pub use hand_over::Phase;
 pub use interfaces::NodeInterface;
 pub use journal::{Journal, JournalEntry, MAX_MOVES, MoveCause, MoveDetails};
@@ -162,8 +165,9 @@ pub struct Node {
     mesh: Mesh,
     prober: Prober,
     has_probed_unknown: bool,
-    /// The nodes that were dead when they were last probed, each with the time of that verdict. Probes end after a minute.
+    /// The nodes that were dead when they were last probed, each with the time of its last contact. Probes end after a minute.
     deaths: BTreeMap<NodeName, Instant>,
+    former_sessions: BTreeMap<NodeName, FormerSessions>,
     lost_pods: LostPods,
     other_daemon: OtherDaemon,
     journal: Journal,
@@ -241,6 +245,7 @@ impl Node {
             prober: Prober::default(),
             has_probed_unknown: false,
             deaths: BTreeMap::new(),
+            former_sessions: BTreeMap::new(),
             lost_pods: LostPods::default(),
             other_daemon: OtherDaemon::default(),
             journal: Journal::default(),
@@ -275,6 +280,7 @@ impl Node {
         if self.phase != Phase::Working {
             return self.hand_over(now, input);
         }
+        self.expire_former_sessions(now);
         let timers = self.timers.get_or_insert_with(|| Timers::new(now));
         match input {
             Input::Cluster(cluster) if cluster.differs_only_in_unknown_services(&self.snapshot.cluster) => {
@@ -294,6 +300,7 @@ impl Node {
                 self.sessions.connect_to_new_members(&self.snapshot.view, &view);
                 self.prober.members(instant, &view);
                 self.follow_departures(&view);
+                self.follow_former_sessions(now, &view);
                 self.snapshot.view = view;
                 if !self.links.all().is_empty() && self.follow_witnesses() {
                     self.follow_links();

@@ -36,6 +36,7 @@ mod router_ids;
 mod sessions;
 mod shares;
 mod sources;
+mod stale_routes;
 mod subnets;
 mod verdicts;
 mod world;

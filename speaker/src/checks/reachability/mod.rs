@@ -72,6 +72,8 @@ struct FormerMember {
     address: SocketAddr,
     /// Whether the node answered as a member. Later answers promise nothing: they may be ICMP errors, whose rate Linux limits.
     answers: bool,
+    /// Time of the last sign of life since the node left gossip.
+    last_answer: Option<Instant>,
     state: MachineState,
     /// `None`: a burst is running.
     next_burst: Option<Instant>,
@@ -180,7 +182,7 @@ impl Prober {
     pub fn ring_answered(&mut self, now: Instant, address: IpAddr) {
         for (name, node) in self.former.iter_mut().filter(|(_, node)| node.address.ip() == address) {
             self.bursts.cancel(name);
-            node.answered();
+            node.answered(now);
             node.dead_for = None;
             node.next_burst = Some(now + SHORT_INTERVAL);
         }
@@ -240,6 +242,11 @@ impl Prober {
         self.former.get(node).map_or(MachineState::Unverifiable, |node| node.state)
     }
 
+    /// Time of a node's last sign of life since it left gossip; `None`: it has given none, or is no longer probed.
+    pub fn last_answer(&self, node: &str) -> Option<Instant> {
+        self.former.get(node)?.last_answer
+    }
+
     /// The dead nodes that have left gossip within the last minute.
     pub fn unreachable(&self) -> BTreeMap<NodeName, Unreachable> {
         let reported = self.former.iter().filter(|(_, node)| node.reported_until.is_some());
@@ -269,6 +276,7 @@ impl FormerMember {
         Self {
             address,
             answers: false,
+            last_answer: None,
             state: MachineState::Unverifiable,
             next_burst: Some(first_burst),
             reported_until: None,
@@ -283,7 +291,8 @@ impl FormerMember {
     }
 
     /// Handles an answer. A node that was silent counts as booting, until its speaker shows by the boot ID whether it has rebooted.
-    fn answered(&mut self) {
+    fn answered(&mut self, now: Instant) {
+        self.last_answer = Some(now);
         self.state = MachineState::WithoutSpeaker;
         self.outage = match self.outage {
             None | Some(Outage::Suspected) => None,
@@ -296,7 +305,7 @@ impl FormerMember {
         let mut interval = GONE_INTERVAL;
         match result {
             ProbeResult::Answered => {
-                self.answered();
+                self.answered(now);
                 if self.outage.is_none() && self.reported_until.is_none() {
                     self.forget_at = now;
                 }
@@ -304,6 +313,7 @@ impl FormerMember {
             // The node sends, but does not answer. A new firewall rule may cause that and leave the pods reachable, so the node is not
             // dead: its pods are avoided, and their routes and connections stay.
             ProbeResult::OneWay => {
+                self.last_answer = Some(now);
                 self.state = MachineState::WithoutSpeaker;
                 self.outage = Some(Outage::Silent);
             }

@@ -11,6 +11,7 @@ use ferrolb_source::{Node, ObjectKey, Service, TrafficPolicy};
 
 use super::conditions::{conflict, is_terminating};
 use crate::plan::common_hints::common_hints;
+use crate::plan::kept_connections::port_that_resets;
 use crate::plan::priority::{Failures, Priority, priority};
 use crate::plan::router::{AddressFamilies, Advertisements};
 use crate::plan::scopes::Scopes;
@@ -141,10 +142,35 @@ impl<'a> OtherNodes<'a> {
         self.advertised(pool, key, service).intersects(AddressFamilies::of(&[address]))
     }
 
-    fn advertising(&mut self, pool: &'a str, service: &Service) -> Advertising<'a> {
+    /// The peers that receive a Service from the snapshot's own node, as far as gossip shows that. Each has its address families.
+    pub(in crate::plan) fn own_receivers(
+        &mut self,
+        pool: &'a str,
+        key: &ObjectKey,
+        service: &Service,
+    ) -> Vec<(&'a str, AddressFamilies)> {
+        let Snapshot { me, .. } = self.snapshot;
+        let own = priority(self.snapshot, me, &ServiceSubnets::default(), &Scopes::default());
+        let (Some(node), Ok(own)) = (self.snapshot.node(me), own) else { return Vec::new() };
+
+        let families = AddressFamilies::of(&service.ingress);
+        let resets =
+            port_that_resets(self.config, service).is_some() || !self.snapshot.keeps_connections(me.as_str(), families);
+        let is_withdrawn = own.draining
+            && self
+                .replace(Priority { resets, ..own }, pool, key, service)
+                .is_some_and(|by| by.now.is_superset(families));
+        if is_withdrawn { Vec::new() } else { self.receivers_of(me, node, pool, &self.matching(pool, service)) }
+    }
+
+    fn matching(&self, pool: &str, service: &Service) -> Advertisements {
         let all = self.config.bgp_advertisements.iter().enumerate();
         let matching = all.filter(|(_, ad)| ad.pools.contains(pool) && ad.matches_service(&service.labels));
-        let key = (pool, matching.map(|(index, _)| index).collect());
+        matching.map(|(index, _)| index).collect()
+    }
+
+    fn advertising(&mut self, pool: &'a str, service: &Service) -> Advertising<'a> {
+        let key = (pool, self.matching(pool, service));
         if let Some(cached) = self.cache.get(&key) {
             return Arc::clone(cached);
         }
@@ -165,6 +191,18 @@ impl<'a> OtherNodes<'a> {
         pool: &str,
         advertisements: &Advertisements,
     ) -> Option<AddressFamilies> {
+        let receivers = self.receivers_of(name, node, pool, advertisements);
+        receivers.into_iter().map(|(_, families)| families).reduce(AddressFamilies::union)
+    }
+
+    /// The same for each of those peers.
+    fn receivers_of(
+        &self,
+        name: &NodeName,
+        node: &Node,
+        pool: &str,
+        advertisements: &Advertisements,
+    ) -> Vec<(&'a str, AddressFamilies)> {
         let all = &self.config.bgp_advertisements;
         // A speaker that was running when an object went missing keeps its sessions and routes.
         let facts = self.snapshot.view.facts.get(name);
@@ -173,7 +211,7 @@ impl<'a> OtherNodes<'a> {
             |ad: &&usize| all.get(**ad).is_some_and(|ad| ad.covers_node(&node.labels) && (keeps || ad.is_complete()));
         let on_node: Advertisements = advertisements.iter().filter(covers).copied().collect();
         if conflict(self.config, pool, &on_node).is_some() {
-            return None;
+            return Vec::new();
         }
         let receives =
             |peer: &&Arc<Peer>| on_node.iter().any(|ad| all.get(*ad).is_some_and(|ad| ad.peers.contains(&peer.name)));
@@ -186,6 +224,6 @@ impl<'a> OtherNodes<'a> {
                 reported.map_or(AddressFamilies::ALL, |on| AddressFamilies { ipv4: on.ipv4, ipv6: on.ipv6 });
             AddressFamilies::of_session(peer).intersection(established)
         };
-        peers.filter(receives).map(families).reduce(AddressFamilies::union)
+        peers.filter(receives).map(|peer| (peer.name.as_str(), families(peer))).collect()
     }
 }

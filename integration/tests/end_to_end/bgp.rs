@@ -204,11 +204,8 @@ bgpPeers: [{name: tor, myASN: 64512, peerASN: 64601, peerAddress: 10.10.0.4, hol
     let hops = |lab: &Lab| lab.next_hops("tor-1", VIPS[0].parse().unwrap()).unwrap().len();
     lab.wait_for("the router uses all nodes", |lab| (hops(lab) == 3).then_some(())).unwrap();
     let status = |lab: &Lab| ferrolb(lab, "node-1", &["status"]).ok();
-    lab.wait_for("node-1 knows that node-3 advertises", |lab| {
-        let explained = ferrolb(lab, "node-1", &["explain", "default/api"]).ok()?;
-        (explained.contains("node-3") && status(lab)?.contains("No faults")).then_some(())
-    })
-    .unwrap();
+    times_established(&lab, "node-3");
+    lab.wait_for("there is no fault", |lab| status(lab)?.find("No faults on node-1; 2 nodes")).unwrap();
 
     lab.kill("node-3").unwrap();
     let message = "router tor may still route 10.20.0.0 to the failed node-3, for up to 15 s";

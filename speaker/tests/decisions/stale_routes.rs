@@ -181,5 +181,5 @@ fn a_node_is_down_since_its_last_sign_of_life() {
     scene.runs = false;
     let crashed = scene.now;
     scene.run(10);
-    assert!((crashed - Duration::from_secs(6)..=crashed).contains(&since(&scene)));
+    assert!(since(&scene) <= crashed && crashed <= since(&scene) + Duration::from_secs(6));
 }

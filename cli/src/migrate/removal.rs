@@ -10,7 +10,7 @@ use super::backup;
 use super::inventory::{Inventory, WEBHOOK_CONFIGURATION, WEBHOOK_SERVICE, is_of};
 use super::label::Product;
 use super::moves;
-use super::objects::{Change, Verb, get, is_same, kind, list, resource, text};
+use super::objects::{Change, Verb, display_name, get, is_same, kind, list, resource, text};
 use super::plan::{Options, Plan, has_no_node, is_kept};
 use super::release::{Release, has_policy};
 use crate::output::Failure;
@@ -58,6 +58,10 @@ pub(super) async fn plan(client: &Client, inventory: &Inventory, options: &Optio
             ));
         }
         None => {}
+    }
+
+    if let Some(frr) = inventory.metallb.frr.as_ref().filter(|frr| !objects.iter().any(|object| is_same(frr, object))) {
+        plan.notes.push(format!("{} has no pods and stays; remove FRR-K8s as you installed it", display_name(frr)));
     }
 
     let first = plan.changes.len();

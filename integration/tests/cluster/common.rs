@@ -79,6 +79,11 @@ pub(crate) fn kind() -> Option<PathBuf> {
     std::env::var_os("FERROLB_KIND").map(PathBuf::from)
 }
 
+/// The minor version of the cluster's Kubernetes, which `KUBERNETES` selects.
+pub(crate) fn minor_version() -> u32 {
+    apiserver::minor_version(&apiserver::cluster_programs().unwrap().unwrap()).unwrap()
+}
+
 /// Whether tests take their long form.
 pub(crate) fn is_soak() -> bool {
     std::env::var_os("FERROLB_SOAK").is_some()

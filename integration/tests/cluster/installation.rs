@@ -38,8 +38,8 @@ fn one_installation_brings_everything_and_removal_releases_addresses_and_keeps_d
         stage.cluster.kubectl(&["get", &format!("{plural}.metallb.io"), "--all-namespaces"]).unwrap();
     }
 
-    // This time as on OpenShift. The API server of kind has no mutating policies.
-    let restrictions = kind().is_none().then(|| Restrictions::apply(&stage.cluster));
+    // This time as on OpenShift.
+    let restrictions = Restrictions::apply(&stage.cluster);
     stage.cluster.install(VALUES, &openshift::ENABLED).unwrap();
     assert_eq!(stage.addresses(WEB), addresses, "a Service keeps its addresses through a removal");
     stage.owner(addresses[0]);

@@ -4,7 +4,7 @@
 
 use ferrolb_lab::cluster::Cluster;
 
-use crate::common::NAMESPACE;
+use crate::common::{NAMESPACE, kind, minor_version};
 
 /// Arguments of helm for OpenShift.
 pub(crate) const ENABLED: [&str; 2] = ["--set", "openshift.enabled=true"];
@@ -14,14 +14,17 @@ const POLICIES: &str = include_str!("openshift.yaml");
 pub(crate) struct Restrictions<'a>(&'a Cluster);
 
 impl<'a> Restrictions<'a> {
-    /// Applies the policies, and waits until both are in force.
-    pub(crate) fn apply(cluster: &'a Cluster) -> Self {
+    /// Applies the policies, and waits until both are in force. `None`: the API server has no mutating policies.
+    pub(crate) fn apply(cluster: &'a Cluster) -> Option<Self> {
+        if kind().is_some() || minor_version() < 34 {
+            return None;
+        }
         cluster.apply(POLICIES).unwrap();
         let restrictions = Self(cluster);
         let in_force =
             |_: &Cluster| (!restrictions.user(false)?.is_empty() && restrictions.user(true).is_none()).then_some(());
         cluster.wait_for("a pod gets a user and not the node's network", in_force).unwrap();
-        restrictions
+        Some(restrictions)
     }
 
     /// The user that a new pod would get, empty for that of its image; `None`: it is refused.

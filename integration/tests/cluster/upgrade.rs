@@ -13,7 +13,7 @@ use ferrolb_lab::{Flow, Flows, Traffic};
 use serde_json::Value;
 
 use crate::cni::POD_NETWORK;
-use crate::common::{NAMESPACE, Stage, VALUES, WEB, bare_stage, heavy_load, is_soak, kind, say};
+use crate::common::{NAMESPACE, Stage, VALUES, WEB, bare_stage, heavy_load, is_soak, kind, minor_version, say};
 use crate::openshift::{self, Restrictions};
 use crate::pods::without_loss;
 use crate::{forgotten_values, routes};
@@ -112,9 +112,13 @@ fn an_upgrade_from_the_last_release_with_every_feature_keeps_every_address_and_c
         stage.cluster.uninstall().unwrap();
     }
 
-    install(stage, &release, &[VALUES, FEATURES, &POD_NETWORK.replace("host-gw", "mesh")].concat());
-    let _files = HiddenCniFiles::new(&stage.cluster);
-    forgotten_values::are_refused_by_helm(stage);
+    let has_pod_network = minor_version() >= 30;
+    let pod_network = if has_pod_network { POD_NETWORK.replace("host-gw", "mesh") } else { String::new() };
+    install(stage, &release, &[VALUES, FEATURES, &pod_network].concat());
+    let _files = has_pod_network.then(|| HiddenCniFiles::new(&stage.cluster));
+    if has_pod_network {
+        forgotten_values::are_refused_by_helm(stage);
+    }
 
     let _restrictions = Restrictions::apply(&stage.cluster);
     keeps_connections(stage, &openshift::ENABLED);

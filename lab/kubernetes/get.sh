@@ -90,7 +90,7 @@ case ${1:-} in
   "" | cluster)
     folder+=/$selected
     installed=(kube-{apiserver,controller-manager,proxy,scheduler} kubelet kubectl)
-    [[ $selected == "$major.$minor" ]] || packages=(kubernetes-{server,node,client}="$selected")
+    [[ $selected == "$major.$minor" ]] || packages=(kubernetes-{server,node,client}"=$selected")
     ;;
   helm) folder=$cache/helm-$helm3 packages=("kubernetes-helm=$helm3") installed=(helm) ;;
   helm4) folder=$cache/helm-$helm4 packages=("kubernetes-helm=$helm4") installed=(helm) ;;

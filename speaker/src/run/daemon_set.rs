@@ -39,12 +39,16 @@ impl DaemonSet {
         object: OwnDaemonSet,
         node_name: &str,
         cluster: watch::Receiver<Arc<Cluster>>,
-        view: watch::Receiver<Arc<View>>,
+        view: &watch::Receiver<Arc<View>>,
         tasks: &TaskTracker,
     ) -> Self {
         let (sender, unselected) = watch::channel(BTreeSet::new());
-        let follower =
-            AbortOnDropHandle::new(tasks.spawn(follow_unselected(object.clone(), cluster.clone(), view, sender)));
+        let follower = AbortOnDropHandle::new(tasks.spawn(follow_unselected(
+            object.clone(),
+            cluster.clone(),
+            view.clone(),
+            sender,
+        )));
         Self {
             first_reading: AbortOnDropHandle::new(tasks.spawn(annotated(object.clone()))),
             object,

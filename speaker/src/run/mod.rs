@@ -143,8 +143,7 @@ pub async fn run(args: &SpeakerArgs, tasks: &TaskTracker, shutdown: Cancellation
         bgp_end: None,
         routes,
         rings,
-        daemon_set: daemon_set
-            .map(|own| DaemonSet::follow(own, &args.node_name, source.cluster.clone(), gossip.view.clone(), &io)),
+        daemon_set: daemon_set.map(|own| DaemonSet::follow(own, node, source.cluster.clone(), &gossip.view, &io)),
         endpoint: None,
         api_addresses,
         pod_network: PodNetworkThread::spawn(args, &source, links.clone(), &tables, &io).map_err(RunError::Thread)?,

@@ -10,6 +10,7 @@ mod bgp;
 mod calico;
 mod checks;
 mod configuration;
+mod interruption;
 mod inventory;
 mod joint_move;
 mod label;
@@ -35,7 +36,7 @@ use label::Product;
 pub(crate) use label::nodes_of_metallb;
 use objects::Verb;
 use plan::{Options, Plan};
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::Mutex;
 use wait::wait_until;
 
 use crate::api_server::{ApiServerArgs, block_on};
@@ -143,14 +144,21 @@ impl Metallb {
             Box::pin(self.restore(client, &inventory, &plan)).await?;
         } else {
             update_backup(client, &inventory).await?;
-            Box::pin(self.change(client, &inventory, &plan)).await?;
+            let pause = Mutex::new(());
+            interruption::outside_of(&pause, Box::pin(self.change(client, &inventory, &plan, &pause))).await?;
         }
         remark(format_args!("Next: {}", plan.next));
         Ok(())
     }
 
     /// Applies the changes of a plan, and verifies the result.
-    async fn change(&self, client: &Client, inventory: &Inventory, plan: &Plan) -> Result<(), Failure> {
+    async fn change(
+        &self,
+        client: &Client,
+        inventory: &Inventory,
+        plan: &Plan,
+        pause: &Mutex<()>,
+    ) -> Result<(), Failure> {
         // Days may pass between the runs for single nodes. An edit between any two runs is the user's, and the plan has named it.
         let backup = inventory.backup.as_ref().filter(|_| !inventory.moves_by_node());
         let mut before = backup.map_or(&inventory.baseline, |backup| &backup.baseline).clone();
@@ -174,6 +182,7 @@ impl Metallb {
                 Box::pin(self.move_node(client, &inventory.namespace, &change.object.name_any())).await?;
             } else if plan.joint_move.contains(&index) {
                 if index == plan.joint_move.start {
+                    let _paused = pause.lock().await;
                     Box::pin(self.move_together(client, &inventory.namespace, &plan.joint_nodes())).await?;
                 }
             } else {
@@ -297,19 +306,7 @@ impl Metallb {
 
     async fn move_together(&self, client: &Client, namespace: &str, nodes: &[String]) -> Result<(), Failure> {
         let inventory = Inventory::read(client, Some(namespace)).await?;
-        let joint_move = JointMove { client, inventory, to: self.target(), timeout: Duration::from_secs(self.timeout) };
-
-        // Ctrl-C or a closed terminal must not leave layer 2 paused, so these signals end the program only afterwards.
-        let signals = [SignalKind::interrupt(), SignalKind::hangup(), SignalKind::terminate()].map(signal);
-        let result = joint_move.run(nodes).await;
-        for mut signal in signals.into_iter().flatten() {
-            tokio::spawn(async move {
-                signal.recv().await;
-                remark(format_args!("interrupted; repeat the command to go on"));
-                std::process::exit(1);
-            });
-        }
-        result
+        JointMove { client, inventory, to: self.target(), timeout: Duration::from_secs(self.timeout) }.run(nodes).await
     }
 
     /// Waits until every check succeeds, at most `--timeout`.

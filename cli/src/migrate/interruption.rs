@@ -12,13 +12,13 @@ pub(super) async fn outside_of(
 ) -> Result<(), Failure> {
     let listen = |kind| signal(kind).map_err(|error| Failure::Failed(format!("cannot handle signals: {error}")));
     let mut interrupt = listen(SignalKind::interrupt())?;
-    let mut hangup = listen(SignalKind::hangup())?;
+    // Without a terminal, the work goes on to its end.
+    let _hangup = listen(SignalKind::hangup())?;
     let mut terminate = listen(SignalKind::terminate())?;
     let interruption = async {
         tokio::select! {
             biased;
             _ = interrupt.recv() => {}
-            _ = hangup.recv() => {}
             _ = terminate.recv() => {}
         }
         drop(pause.lock().await);

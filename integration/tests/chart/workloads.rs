@@ -143,7 +143,7 @@ fn a_copy_of_metallbs_values_gives_the_defaults() {
     let chart = repository("charts/ferrolb");
     let render = |more: &[&str]| helm.run(&[&["template", "ferrolb", chart.to_str().unwrap()], more].concat()).unwrap();
     let copy = ["--values", &values, "--set=controller.image.repository=,speaker.image.repository="];
-    assert!(render(&copy) == render(&[]));
+    assert_eq!(render(&copy), render(&[]));
 
     let edited =
         render(&[&copy[..], &["--set=speaker.gratuitousARPInterval=0,speaker.priorityClassName=own"]].concat());

@@ -1,6 +1,6 @@
 //! The cautious way in of docs/metallb.md: the values that behave as MetalLB does, and then each further step under traffic.
 
-#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
+#![expect(clippy::unwrap_used, reason = "a helper of tests may fail the test")]
 
 use ferrolb_lab::cluster::{CHART, Cluster, Options, web};
 use ferrolb_lab::{Family, Router, Traffic};

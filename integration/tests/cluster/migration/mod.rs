@@ -85,7 +85,6 @@ fn migrate(stage: &Stage, arguments: &[&str]) -> Vec<String> {
     let complaint = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{arguments:?}: {complaint}{}", String::from_utf8_lossy(&output.stdout));
     let plan: Value = serde_json::from_slice(&output.stdout).unwrap();
-    println!("{arguments:?}: {}\n{complaint}", plan["notes"]);
     let changes = plan["changes"].as_array().unwrap().iter();
     changes.map(|change| change["object"].as_str().unwrap().to_owned()).collect()
 }

@@ -316,7 +316,10 @@ fn one_of_several_controllers_is_left_when_a_node_is_drained() {
     assert_eq!(rendered.one("Deployment", "ferrolb-controller")["spec"]["replicas"], 2);
     let spread = &rendered.pod("controller")["spec"]["topologySpreadConstraints"][0];
     assert_eq!(spread["topologyKey"], "kubernetes.io/hostname");
-    assert_eq!(rendered.pod("controller")["spec"]["tolerations"][0]["tolerationSeconds"], 15);
+    // Without a cluster to ask, the two taints of control plane nodes come first.
+    let tolerations = &rendered.pod("controller")["spec"]["tolerations"];
+    assert_eq!(tolerations[1]["key"], "node-role.kubernetes.io/control-plane");
+    assert_eq!(tolerations[2]["tolerationSeconds"], 15);
     let zones = helm.template(&["everything"], &[]).unwrap();
     let spread = &zones.pod("controller")["spec"]["topologySpreadConstraints"];
     assert_eq!(spread.as_array().unwrap().len(), 1, "the user's own replace ours");

@@ -12,7 +12,8 @@ use tempfile::TempDir;
 #[tokio::test]
 async fn edits_during_a_migration_are_named_and_bar_the_way_back_only_if_metallb_rejects_them() {
     let Some(fixture) = Fixture::empty(apiserver::helm().unwrap()).await else { return };
-    fixture.helm(&["install", "metallb", &apiserver::metallb_chart().unwrap(), "--create-namespace"]).await.unwrap();
+    let chart = apiserver::metallb_chart().unwrap();
+    fixture.helm(&["install", "metallb", &chart, "--create-namespace", "--set=frrk8s.enabled=false"]).await.unwrap();
     fixture.kubectl(&["delete", "validatingwebhookconfigurations", "--all"]).await;
     let mut peer =
         custom("BGPPeer", "router", json!({ "myASN": 64512, "peerASN": 64513, "peerAddress": "203.0.113.1" }));

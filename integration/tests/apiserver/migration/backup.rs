@@ -167,11 +167,8 @@ async fn remove_after(helm: Option<PathBuf>, interference: &[&str]) {
     assert_ne!(fixture.shared_objects().await, shared);
     let (code, plan, _) = fixture.migrate(&["--uninstall", "--apply", "--release=other"]).await;
     assert!(code == 2 && plan["problems"].to_string().contains("pass --release ferrolb"), "{plan:#}");
-    if interference.contains(&"--force-conflicts") {
-        // That has also started MetalLB's speakers again.
-        assert_eq!(fixture.migrate(&["--uninstall", "--apply"]).await.0, 2);
-        fixture.migrated(&["--apply"]).await;
-    }
+    let speakers = fixture.get(&super::daemon_set("metallb-speaker")).await;
+    assert!(speakers["spec"].to_string().contains("left-to-metallb"), "MetalLB's speakers stay off the nodes");
     fixture.plans(&["--uninstall"]).await;
     fixture.migrated(&["--uninstall", "--apply"]).await;
 

@@ -22,6 +22,7 @@ mod removal;
 mod restore;
 mod rollback;
 mod wait;
+mod workloads;
 
 use std::time::Duration;
 

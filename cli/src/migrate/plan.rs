@@ -11,10 +11,11 @@ use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 
 use super::backup;
-use super::inventory::{Inventory, WEBHOOK_CONFIGURATION, WEBHOOK_SERVICE, Workloads};
+use super::inventory::{Inventory, WEBHOOK_CONFIGURATION, WEBHOOK_SERVICE};
 use super::label::{LABEL, Product, confine, is_confined, is_stopped};
 use super::objects::{Change, Verb, display_name, flag, is_same, kind, number, text};
 use super::release::managed_by_helm;
+use super::workloads::Workloads;
 use crate::output::{Failure, Printer, table};
 
 /// Name of the Secret with the webhook certificate, the same in MetalLB and ferrolb.

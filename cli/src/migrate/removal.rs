@@ -7,12 +7,13 @@ use kube::{Client, ResourceExt};
 use serde_json::Value;
 
 use super::backup;
-use super::inventory::{Inventory, WEBHOOK_CONFIGURATION, WEBHOOK_SERVICE, is_of};
+use super::inventory::{Inventory, WEBHOOK_CONFIGURATION, WEBHOOK_SERVICE};
 use super::label::Product;
 use super::moves;
 use super::objects::{Change, Verb, display_name, get, is_same, kind, list, resource, text};
 use super::plan::{Options, Plan, has_no_node, is_kept};
 use super::release::{Release, has_policy};
+use super::workloads::is_of;
 use crate::output::Failure;
 
 /// Name of the ConfigMap with the interfaces that MetalLB's speakers ignore. In the manifests it has no labels.

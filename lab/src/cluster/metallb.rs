@@ -1,8 +1,6 @@
 //! MetalLB on a cluster that was started with [`Options::metallb`](super::Options::metallb).
 
-use serde::{Deserialize, Serialize};
-
-use super::Cluster;
+use super::{Cluster, MetalLbMode};
 use crate::apiserver;
 use crate::error::Error;
 
@@ -21,16 +19,6 @@ frr-k8s:
     image: {repository: frr-k8s, tag: test}
     frr: {image: {repository: frr-k8s, tag: test}}
 ";
-
-/// MetalLB's implementation of BGP.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
-#[serde(rename_all = "kebab-case")]
-pub enum MetalLbMode {
-    /// BGP in the speaker, without BFD.
-    Native,
-    /// The default of its chart: FRR, in the pods of FRR-K8s.
-    FrrK8s,
-}
 
 impl Cluster {
     /// Installs or upgrades [`apiserver::metallb_chart`] as the release `metallb`, waits for its pods, and applies its custom resources.

@@ -54,7 +54,7 @@ pub use self::handle::{CHART, Cluster, NAMESPACE, Options, web};
 pub(crate) use self::images::write as write_images;
 pub use self::kind::{KindMode, export_logs};
 pub(crate) use self::machine::{Machine, be_first_process, hold};
-pub use self::metallb::{METALLB_NAMESPACE, MetalLbMode};
+pub use self::metallb::METALLB_NAMESPACE;
 pub(crate) use self::nodes::is_ready;
 pub use self::requirements::missing_requirements;
 pub use self::spare::SpareNode;
@@ -71,6 +71,16 @@ pub enum ProxyMode {
     Iptables,
     /// Rules of nftables.
     Nftables,
+}
+
+/// MetalLB's implementation of BGP.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+pub enum MetalLbMode {
+    /// BGP in the speaker, without BFD.
+    Native,
+    /// The default of its chart: FRR, in the pods of FRR-K8s.
+    FrrK8s,
 }
 
 /// Settings by which the supervisor turns a lab into a cluster.

@@ -186,7 +186,7 @@ webhooks:
         operations: [CREATE, UPDATE]
         resources: [configmaps]
     sideEffects: None
-  # Only to warn of an edit that costs a Service its address.
+  # Only to warn of an edit that costs a Service its address. Before Kubernetes 1.28, which has no matchConditions, remove this entry.
   - name: serviceupdate.ferrolb.io
     admissionReviewVersions: [v1]
     clientConfig:

@@ -57,7 +57,8 @@ impl Checks {
             network_policies::check(args, namespace, down).into_iter().partition(|each| each.code.is_fault());
         faults.extend(of_policies);
 
-        // Without the list, such nodes are still reported as having no speaker.
+        // Without these lists, the addresses are still reported as not announced, and the nodes as having no speaker.
+        faults.extend(migrate::paused(&args.api_server, namespace).unwrap_or_default());
         let nodes_of_metallb = migrate::nodes_of_metallb(&args.api_server).unwrap_or_default();
         Self { faults, remarks, pending: None, nodes_of_metallb }
     }

@@ -4,13 +4,17 @@
 //! and the first ones to start would take all addresses, and each such move resets connections. An edit of an advertisement reaches all
 //! speakers at once. An annotation has what the edit replaces, so any later run can undo it.
 
+use ferrolb_api::v1beta1::L2Advertisement;
+use ferrolb_speaker::admin::{Fault, FaultCode};
 use kube::ResourceExt;
-use kube::api::DynamicObject;
+use kube::api::{DynamicObject, ListParams};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::label::{LABEL, Product};
-use super::objects::{Change, Verb};
+use super::objects::{Change, Verb, list, resource};
+use crate::api_server::{ApiServerArgs, block_on};
+use crate::output::Failure;
 
 /// Annotation of a restricted advertisement, with its [`Original`].
 const ORIGINAL: &str = "ferrolb.io/before-migration";
@@ -77,6 +81,16 @@ impl Restriction {
         };
         Change::new(&object, what, Verb::Put)
     }
+}
+
+/// A fault for each advertisement in a namespace that a migration has paused.
+pub(crate) fn paused(args: &ApiServerArgs, namespace: &str) -> Result<Vec<Fault>, Failure> {
+    let message = "a migration has paused it; if `kubectl ferrolb migrate metallb` is no longer running, repeat that command at once";
+    let all = block_on(async {
+        list(&args.client().await?, &resource::<L2Advertisement>(), Some(namespace), &ListParams::default()).await
+    })?;
+    let paused = all.iter().filter(|each| Restriction::of(each) == Some(Restriction::Paused));
+    Ok(paused.map(|each| Fault::new(FaultCode::Configuration, "L2Advertisement", each.name_any(), message)).collect())
 }
 
 /// The change that ends any restriction of an advertisement.

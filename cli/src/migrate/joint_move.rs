@@ -42,7 +42,8 @@ pub(super) struct JointMove<'a> {
 pub(super) fn note(inventory: &Inventory, to: Product, groups: usize) -> String {
     let seconds = 5 + (groups.saturating_sub(1) as u64) * bgp::seconds_to_advertise(inventory, to);
     let mut note = format!(
-        "no node answers ARP or NDP for about {seconds} s; clients that know an address's MAC address keep being served"
+        "no node answers ARP or NDP for about {seconds} to {} s; clients that know an address's MAC address keep being served",
+        2 * seconds
     );
     if !inventory.can_pause() {
         note += ". With legacy configuration, open connections can be reset";

@@ -27,6 +27,7 @@ mod workloads;
 use std::time::Duration;
 
 use advertisements::Restriction;
+pub(crate) use advertisements::paused;
 use baseline::Baseline;
 use clap::{Args, Subcommand};
 use inventory::Inventory;

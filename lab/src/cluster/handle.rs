@@ -318,6 +318,21 @@ impl Cluster {
         self.try_kubectl(&arguments, "")
     }
 
+    /// Runs `kubectl ferrolb`, and sends it a signal such as `TERM` when it remarks `cue`. Returns its remarks, and last its exit code.
+    ///
+    /// # Errors
+    /// As [`kubectl`](Self::kubectl).
+    pub fn interrupt_ferrolb(&self, arguments: &[&str], cue: &str, signal: &str) -> Result<String, Error> {
+        const SCRIPT: &str = r#"cue=$1 signal=$2; shift 2
+            { sh -c 'echo $$; exec "$@" >/dev/null' sh "$@"; echo "exit code $?"; } 2>&1 | {
+              read -r process
+              while read -r line; do echo "$line"; case $line in *"$cue"*) kill -s "$signal" "$process" ;; esac; done
+            }"#;
+        let shell = ["sh", "-c", SCRIPT, "sh", cue, signal].map(str::to_owned);
+        let begin = [&shell[..], &self.kubectl, &["ferrolb".to_owned()]].concat();
+        successful("kubectl ferrolb", arguments, &self.run(&begin, arguments, "")?)
+    }
+
     /// Answers of the speakers to a request of `kubectl ferrolb`, by node; without those that do not answer.
     ///
     /// # Errors

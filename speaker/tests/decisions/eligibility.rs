@@ -175,7 +175,8 @@ fn one_node_reports_a_service_that_the_configuration_lets_no_node_announce() {
         assert_eq!(reported(&world), None);
         world.node(node, |node| node.labels = [(ferrolb_api::EXCLUDE_LABEL.to_owned(), String::new())].into());
     }
-    assert!(reported(&world).unwrap().starts_with("node-a: the node carries the label node.kubernetes.io/exclude"));
+    let remedy = "run: kubectl label nodes --all node.kubernetes.io/exclude-from-external-load-balancers-";
+    assert!(reported(&world).unwrap().ends_with(remedy), "{:?}", reported(&world));
     world.options.ignore_exclude_label = true;
     assert_eq!(reported(&world), None);
     world.cluster.endpoints = ferrolb_source::Endpoints::new();

@@ -158,6 +158,44 @@ fn metallb_is_removed_after_its_upgrade_and_the_webhooks_are_ferrolbs_again() {
     answered(stage, &stage.addresses("default/later"));
 }
 
+#[test]
+fn layer_2_does_not_stay_paused_after_speakers_that_cannot_start_or_after_a_signal() {
+    const PAUSED: &str = "Layer 2 is paused";
+    if !can_run() || apiserver::metallb().unwrap().is_none() {
+        return;
+    }
+    let before = before();
+    let (stage, cluster) = (&before.stage, &before.stage.cluster);
+    let is_announced = || {
+        assert_eq!(preserved_state(cluster), before.preserved_state);
+        for address in &before.addresses {
+            cluster.wait_for("a node answers", |cluster| cluster.lab().owner(*address).ok()?).unwrap();
+        }
+    };
+    let status = || String::from_utf8(cluster.ferrolb(&["status"]).unwrap().stdout).unwrap();
+    prepare(stage);
+
+    helm(cluster, &["upgrade", "ferrolb", CHART, "--set=speaker.image.tag=missing"], FERROLB);
+    says(stage, &["--apply", "--timeout=30"], 1, "these nodes are back with MetalLB");
+    is_announced();
+    helm(cluster, &["upgrade", "ferrolb", CHART, "--reset-values"], FERROLB);
+
+    let killed = cluster.interrupt_ferrolb(&["migrate", "metallb", "--apply"], PAUSED, "KILL").unwrap();
+    assert!(killed.ends_with("exit code 137\n"), "{killed}");
+    // The command may have been killed before it moved a node.
+    cluster.kubectl(&["label", "nodes", "--all", "ferrolb.io/left-to-metallb-"]).unwrap();
+    cluster
+        .wait_for("status names the pause", |_| status().contains("a migration has paused it").then_some(()))
+        .unwrap();
+    migrate(stage, &["--apply"]);
+    is_announced();
+    assert!(!status().contains("paused"), "{}", status());
+
+    let ended = cluster.interrupt_ferrolb(&["migrate", "metallb", "--rollback", "--apply"], PAUSED, "TERM").unwrap();
+    assert!(ended.contains("Layer 2 is announced again"), "{ended}");
+    is_announced();
+}
+
 const ROUTED: &str = "\
 apiVersion: metallb.io/v1beta1
 kind: IPAddressPool

@@ -93,7 +93,7 @@ impl Checks {
     fn allow_for_metallb(&self, fault: &mut Fault) {
         let is_of_metallb = fault.name_of("Node").is_some_and(|node| self.nodes_of_metallb.contains(node));
         if is_of_metallb && [FaultCode::NoSpeaker, FaultCode::WithoutSpeaker].contains(&fault.code) {
-            "it is left to MetalLB until `kubectl ferrolb migrate metallb --apply` moves it"
+            "it is left to MetalLB: finish the migration or its rollback with `kubectl ferrolb migrate metallb`"
                 .clone_into(&mut fault.message);
         } else if fault.code == FaultCode::NotAnnounced && !self.nodes_of_metallb.is_empty() {
             fault.code = FaultCode::NotChecked;

@@ -122,10 +122,10 @@ suites have no effect. Go's suites without forward secrecy or AEAD are `dropped`
 {{- dict "minVersion" $version "cipherSuites" (join "," $kept) "dropped" $dropped | toYaml }}
 {{- end }}
 
-{{/* The program of a component. /controller and /speaker are the paths in MetalLB's images. */}}
+{{/* The program of a component. In an image of MetalLB, the programs are called controller and speaker. */}}
 {{- define "ferrolb.command" -}}
 {{- $command := (index .root.Values .component).command }}
-{{- if or (not $command) (eq (toString $command) (printf "/%s" .component)) }}
+{{- if or (not $command) (eq (base (toString $command)) .component) }}
 {{- printf "/usr/local/bin/ferrolb-%s" .component }}
 {{- else }}
 {{- $command }}

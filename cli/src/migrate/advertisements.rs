@@ -6,8 +6,8 @@
 
 use ferrolb_api::v1beta1::L2Advertisement;
 use ferrolb_speaker::admin::{Fault, FaultCode};
-use kube::ResourceExt;
 use kube::api::{DynamicObject, ListParams};
+use kube::{Client, ResourceExt};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -40,10 +40,11 @@ impl Restriction {
     /// The restriction of an advertisement; `None`: it is as the user wrote it.
     pub(super) fn of(advertisement: &DynamicObject) -> Option<Self> {
         advertisement.annotations().get(ORIGINAL)?;
-        let expressions = advertisement.data.pointer("/spec/nodeSelectors/0/matchExpressions");
-        let last = expressions.and_then(Value::as_array).and_then(|all| all.last());
-        let mut products = [Product::Metallb, Product::Ferrolb].into_iter().map(Self::To);
-        Some(products.find(|restriction| last == Some(&restriction.expression())).unwrap_or(Self::Paused))
+        let selectors = selectors(advertisement)?;
+        let expressions: Vec<&Value> =
+            selectors.iter().filter_map(|selector| selector.get("matchExpressions")?.as_array()).flatten().collect();
+        let all = [Self::Paused, Self::To(Product::Ferrolb), Self::To(Product::Metallb)];
+        all.into_iter().find(|restriction| expressions.contains(&&restriction.expression()))
     }
 
     fn expression(self) -> Value {
@@ -54,15 +55,9 @@ impl Restriction {
         }
     }
 
-    /// The change that puts this restriction in the place of any other.
-    pub(super) fn impose(self, advertisement: &DynamicObject) -> Change {
-        let mut object = unrestricted(advertisement);
-        let original = Original {
-            node_selectors: object.data.pointer("/spec/nodeSelectors").and_then(Value::as_array).cloned(),
-            managed_fields: json!(object.metadata.managed_fields),
-        };
-
-        let mut selectors = original.node_selectors.clone().unwrap_or_default();
+    /// The selectors with this restriction in each.
+    fn narrow(self, selectors: Option<Vec<Value>>) -> Vec<Value> {
+        let mut selectors = selectors.unwrap_or_default();
         if selectors.is_empty() {
             selectors.push(json!({}));
         }
@@ -72,42 +67,69 @@ impl Restriction {
                 expressions.push(self.expression());
             }
         }
-        set_selectors(&mut object, Some(selectors));
+        selectors
+    }
+
+    /// The change that puts this restriction in the place of any other.
+    pub(super) fn impose(self, advertisement: &DynamicObject) -> Change {
+        let mut object = unrestricted(advertisement);
+        let original =
+            Original { node_selectors: selectors(&object), managed_fields: json!(object.metadata.managed_fields) };
+        set_selectors(&mut object, Some(self.narrow(original.node_selectors.clone())));
         object.annotations_mut().insert(ORIGINAL.to_owned(), json!(original).to_string());
 
         let what = match self {
             Self::To(product) => format!("select only {}'s nodes for now", product.name()),
             Self::Paused => "select no node while the speakers change".to_owned(),
         };
-        Change::new(&object, what, Verb::Put)
+        Change::new(&object, what, Verb::Replace)
     }
+}
+
+/// The advertisements in a namespace.
+pub(super) async fn read(client: &Client, namespace: &str) -> Result<Vec<DynamicObject>, Failure> {
+    list(client, &resource::<L2Advertisement>(), Some(namespace), &ListParams::default()).await
 }
 
 /// A fault for each advertisement in a namespace that a migration has paused.
 pub(crate) fn paused(args: &ApiServerArgs, namespace: &str) -> Result<Vec<Fault>, Failure> {
     let message = "a migration has paused it; if `kubectl ferrolb migrate metallb` is no longer running, repeat that command at once";
-    let all = block_on(async {
-        list(&args.client().await?, &resource::<L2Advertisement>(), Some(namespace), &ListParams::default()).await
-    })?;
+    let all = block_on(async { read(&args.client().await?, namespace).await })?;
     let paused = all.iter().filter(|each| Restriction::of(each) == Some(Restriction::Paused));
     Ok(paused.map(|each| Fault::new(FaultCode::Configuration, "L2Advertisement", each.name_any(), message)).collect())
 }
 
 /// The change that ends any restriction of an advertisement.
 pub(super) fn lift(advertisement: &DynamicObject) -> Change {
-    Change::new(&unrestricted(advertisement), "select its own nodes again", Verb::Put)
+    Change::new(&unrestricted(advertisement), "select its own nodes again", Verb::Replace)
 }
 
 /// An advertisement as the user wrote it.
 pub(super) fn unrestricted(advertisement: &DynamicObject) -> DynamicObject {
     let mut object = advertisement.clone();
     let annotation = object.metadata.annotations.as_mut().and_then(|annotations| annotations.remove(ORIGINAL));
-    if let Some(Ok(original)) = annotation.as_deref().map(serde_json::from_str::<Original>) {
+    let Some(Ok(original)) = annotation.as_deref().map(serde_json::from_str::<Original>) else { return object };
+    object.metadata.annotations.take_if(|annotations| annotations.is_empty());
+    let Some(restriction) = Restriction::of(advertisement) else { return object };
+
+    let mut selectors = selectors(advertisement).unwrap_or_default();
+    if selectors == restriction.narrow(original.node_selectors.clone()) {
         set_selectors(&mut object, original.node_selectors);
         object.metadata.managed_fields = serde_json::from_value(original.managed_fields).unwrap_or_default();
-        object.metadata.annotations.take_if(|annotations| annotations.is_empty());
+        return object;
     }
+
+    // The user has edited the selectors meanwhile.
+    for expressions in selectors.iter_mut().filter_map(|selector| selector.get_mut("matchExpressions")?.as_array_mut())
+    {
+        expressions.retain(|expression| *expression != restriction.expression());
+    }
+    set_selectors(&mut object, Some(selectors));
     object
+}
+
+fn selectors(advertisement: &DynamicObject) -> Option<Vec<Value>> {
+    advertisement.data.pointer("/spec/nodeSelectors")?.as_array().cloned()
 }
 
 fn set_selectors(advertisement: &mut DynamicObject, selectors: Option<Vec<Value>>) {
@@ -125,7 +147,7 @@ mod tests {
 
     use super::*;
 
-    fn selectors() -> impl Strategy<Value = Option<Vec<Value>>> {
+    fn any_selectors() -> impl Strategy<Value = Option<Vec<Value>>> {
         let selector = prop::sample::select(vec![
             json!({}),
             json!({ "matchLabels": { "rack": "a" } }),
@@ -134,10 +156,30 @@ mod tests {
         prop::option::of(prop::collection::vec(selector, 0..3))
     }
 
+    #[test]
+    fn an_edit_of_restricted_selectors_is_kept() {
+        let original =
+            json!({ "metadata": { "name": "lan" }, "spec": { "nodeSelectors": [{ "matchLabels": { "rack": "a" } }] } });
+        let mut object = Restriction::Paused.impose(&serde_json::from_value(original).unwrap()).object;
+
+        // As by `kubectl edit`.
+        object.data["spec"]["nodeSelectors"][0]["matchLabels"]["rack"] = json!("b");
+        assert_eq!(Restriction::of(&object), Some(Restriction::Paused));
+        let edited = json!([{ "matchLabels": { "rack": "b" }, "matchExpressions": [] }]);
+        assert_eq!(lift(&object).object.data["spec"]["nodeSelectors"], edited);
+
+        // As by `kubectl apply`, which replaces the list and leaves the annotation.
+        let applied = json!([{ "matchLabels": { "rack": "c" } }]);
+        object.data["spec"]["nodeSelectors"] = applied.clone();
+        assert_eq!(Restriction::of(&object), None);
+        let lifted = lift(&Restriction::To(Product::Metallb).impose(&object).object).object;
+        assert_eq!((&lifted.data["spec"]["nodeSelectors"], lifted.metadata.annotations), (&applied, None));
+    }
+
     proptest! {
         #[test]
         fn any_series_of_restrictions_narrows_each_selector_and_can_be_undone(
-            selectors in selectors(),
+            selectors in any_selectors(),
             series in prop::collection::vec(
                 prop::sample::select(vec![Restriction::To(Product::Metallb), Restriction::To(Product::Ferrolb), Restriction::Paused]),
                 1..4,

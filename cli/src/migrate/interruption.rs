@@ -3,7 +3,7 @@
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Mutex;
 
-use crate::output::Failure;
+use crate::output::{Failure, remark};
 
 /// Does some work until a signal ends it. The signal waits while the work holds `pause`.
 pub(super) async fn outside_of(
@@ -20,6 +20,9 @@ pub(super) async fn outside_of(
             biased;
             _ = interrupt.recv() => {}
             _ = terminate.recv() => {}
+        }
+        if pause.try_lock().is_err() {
+            remark(format_args!("Stopping as soon as layer 2 is announced again ..."));
         }
         drop(pause.lock().await);
     };

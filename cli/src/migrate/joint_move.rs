@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::LogParams;
 use kube::{Api, Client, ResourceExt};
 
-use super::advertisements::{Restriction, lift};
+use super::advertisements::{self, Restriction, lift};
 use super::bgp;
 use super::inventory::Inventory;
 use super::label::Product;
@@ -86,13 +86,19 @@ impl JointMove<'_> {
         result
     }
 
-    /// Changes all L2Advertisements, again and again while the API server is away.
+    /// Changes all L2Advertisements, again and again while the API server is away or a user edits them.
     async fn restrict(&self, restriction: Option<Restriction>) -> Result<(), Failure> {
-        let mut changes = Vec::new();
-        for advertisement in &self.inventory.l2_advertisements {
-            changes.push(restriction.map_or_else(|| lift(advertisement), |to| to.impose(advertisement)));
+        if self.inventory.l2_advertisements.is_empty() {
+            return Ok(());
         }
-        self.apply(&changes).await.map_err(|reasons| {
+        let change_all = async || {
+            for advertisement in &advertisements::read(self.client, &self.inventory.namespace).await? {
+                let change = restriction.map_or_else(|| lift(advertisement), |to| to.impose(advertisement));
+                change.apply(self.client).await?;
+            }
+            Ok(Vec::new())
+        };
+        wait_until(self.timeout, change_all).await.map_err(|reasons| {
             Failure::Failed(format!("layer 2 may be paused until you repeat this command:{reasons}"))
         })
     }

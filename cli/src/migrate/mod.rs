@@ -259,9 +259,11 @@ impl Metallb {
         if let Some(name) = options.node {
             if inventory.nodes.iter().all(|node| node.name_any() != name) {
                 plan.problems.push(format!("--node: there is no Node {name}"));
-            } else if !inventory.moves_by_node() || inventory.ferrolb.speaker.is_none() {
+            } else if inventory.ferrolb.speaker.is_none() {
+                plan.problems.push("--node needs ferrolb installed; leave it out".to_owned());
+            } else if !inventory.moves_by_node() {
                 plan.problems
-                    .push("--node needs ferrolb installed, and Services that use only BGP; leave it out".to_owned());
+                    .push("--node needs Services that use only BGP, and none in layer 2; leave it out".to_owned());
             } else if inventory.metallb.speaker.as_ref().is_none_or(label::is_stopped) {
                 plan.problems.push("--node: MetalLB's speakers are stopped on all nodes; leave it out".to_owned());
             }

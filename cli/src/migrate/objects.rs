@@ -23,7 +23,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// A change of one object.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(super) struct Change {
-    /// The object; except for [`Verb::Put`] and [`Verb::Apply`], only its type, namespace and name are used.
+    /// The object; except for [`Verb::Put`], [`Verb::Replace`] and [`Verb::Apply`], only its type, namespace and name are used.
     #[serde(serialize_with = "serialize_name")]
     pub(super) object: DynamicObject,
     /// Description of the change.
@@ -37,6 +37,8 @@ pub(super) struct Change {
 pub(super) enum Verb {
     /// Creates or replaces the object.
     Put,
+    /// Replaces the object, and fails if it has changed since it was read.
+    Replace,
     /// Applies the object on the server side, in the name of Helm.
     Apply,
     /// Merges fields into the object (JSON Merge Patch, RFC 7386).
@@ -231,7 +233,7 @@ impl Change {
             }
         };
         let done = match &self.verb {
-            Verb::Put => put(&api, &name, self.object.clone()).await,
+            Verb::Put | Verb::Replace => put(&api, &name, self.object.clone(), &self.verb).await,
             Verb::Apply => {
                 api.patch(&name, &PatchParams::apply("helm").force(), &Patch::Apply(&self.object)).await.map(drop)
             }
@@ -263,9 +265,11 @@ async fn discover(client: &Client, object: &DynamicObject) -> kube::Result<Optio
     }
 }
 
-async fn put(api: &Api<DynamicObject>, name: &str, mut object: DynamicObject) -> kube::Result<()> {
+async fn put(api: &Api<DynamicObject>, name: &str, mut object: DynamicObject, verb: &Verb) -> kube::Result<()> {
     let managers = object.metadata.managed_fields.take();
-    if let Some(existing) = api.get_opt(name).await? {
+    if *verb == Verb::Replace {
+        api.replace(name, &PostParams::default(), &object).await?;
+    } else if let Some(existing) = api.get_opt(name).await? {
         object.metadata.resource_version = existing.metadata.resource_version;
         api.replace(name, &PostParams::default(), &object).await?;
     } else {

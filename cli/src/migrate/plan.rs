@@ -244,7 +244,11 @@ fn problems(inventory: &Inventory, options: &Options<'_>) -> Vec<String> {
     problems.extend(inventory.ferrolb.both().filter_map(|workload| mismatch(inventory, workload)));
     let is_unavailable = |controller: &&DynamicObject| number(controller, "/status/availableReplicas") == 0;
     if let Some(controller) = inventory.ferrolb.controller.as_ref().filter(is_unavailable) {
-        problems.push(format!("{} is not available yet: wait for it", display_name(controller)));
+        problems.push(format!(
+            "{} is not available yet; if that lasts, `kubectl --namespace {} describe pods` says why",
+            display_name(controller),
+            inventory.namespace
+        ));
     }
     problems
 }
@@ -385,7 +389,7 @@ pub(super) fn next(inventory: &Inventory, options: &Options<'_>) -> String {
         let class = Some(inventory.class()).filter(|class| !class.is_empty());
         let class = class.map_or_default(|class| format!(" --set loadBalancerClass={class}"));
         return format!(
-            "helm install {release} charts/ferrolb --namespace {namespace} --values values.yaml{class} --wait, \
+            "helm upgrade --install {release} charts/ferrolb --namespace {namespace} --values values.yaml{class} --wait, \
              then again: {}",
             options.command("--apply")
         );

@@ -55,8 +55,8 @@ pub(super) fn plan(inventory: &Inventory, options: &Options<'_>) -> Result<Plan,
     plan.changes.extend(labelled.map(|node| Product::Ferrolb.take(node, &format!("remove the label {LABEL}"))));
     plan.changes.extend(backup.changes(namespace, "delete the backup", &Verb::Delete)?);
 
-    let speaker = metallb.speaker.as_ref().map_or_default(ResourceExt::name_any);
-    plan.next = format!("kubectl --namespace {namespace} rollout status daemonset/{speaker}");
+    let controller = metallb.controller.as_ref().map_or_default(ResourceExt::name_any);
+    plan.next = format!("kubectl --namespace {namespace} rollout status deployment/{controller}");
     Ok(plan)
 }
 

@@ -42,15 +42,17 @@ async fn repeat(
     mut check: impl AsyncFnMut() -> Result<Vec<String>, Failure>,
 ) -> Result<(), String> {
     let began = clock();
+    let mut missing = Vec::new();
     loop {
         // A request that hangs must not delay the return of a node.
         let patience = limit.saturating_sub(began.elapsed()) + ANSWER_TIMEOUT + CHECK_INTERVAL;
-        let missing = match tokio::time::timeout(patience, Box::pin(check())).await {
-            Ok(Ok(missing)) if missing.is_empty() => return Ok(()),
-            Ok(Ok(missing)) => missing,
-            Ok(Err(failure)) => vec![failure.to_string()],
-            Err(_elapsed) => vec!["the API server does not answer".to_owned()],
-        };
+        match tokio::time::timeout(patience, Box::pin(check())).await {
+            Ok(Ok(reasons)) if reasons.is_empty() => return Ok(()),
+            Ok(Ok(reasons)) => missing = reasons,
+            Ok(Err(failure)) => missing = vec![failure.to_string()],
+            // This was the last check, so the reasons of the one before it are the best that is known.
+            Err(_elapsed) => missing.push("the API server or a speaker does not answer".to_owned()),
+        }
         if began.elapsed() > limit {
             return Err(indented(&missing));
         }

@@ -162,7 +162,13 @@ pub(crate) fn unavailable(pod: &Pod) -> Option<String> {
     let name = main_container(pod).map(|container| &container.name);
     let container = status.container_statuses.iter().flatten().find(|container| Some(&container.name) == name);
     if let Some(reason) = container.and_then(|container| container.state.as_ref()?.waiting.as_ref()?.reason.as_ref()) {
-        return Some(format!("is in {reason}"));
+        // A migration deletes such a pod before anyone can look at it.
+        let last_words =
+            container.and_then(|container| container.last_state.as_ref()?.terminated.as_ref()?.message.as_ref());
+        return Some(match last_words.and_then(|message| message.lines().next_back()) {
+            Some(line) => format!("is in {reason}: {line}"),
+            None => format!("is in {reason}"),
+        });
     }
 
     let mut conditions = status.conditions.iter().flatten();
@@ -265,11 +271,13 @@ mod tests {
         assert_eq!(state(json!({})).as_deref(), Some("its pod is Pending"));
         assert_eq!(state(json!({"phase": "Failed"})).as_deref(), Some("its pod is Failed"));
 
-        let waiting = json!({"name": "speaker", "state": {"waiting": {"reason": "CrashLoopBackOff"}}});
+        let last = json!({"terminated": {"exitCode": 128, "message": "starting\nno such file\n"}});
+        let waiting =
+            json!({"name": "speaker", "state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": last});
         let crashing = pod(&json!({
             "metadata": {}, "spec": {"containers": [{"name": "speaker"}]},
             "status": {"phase": "Running", "containerStatuses": [waiting]},
         }));
-        assert_eq!(speaker(&crashing).unavailable.as_deref(), Some("its pod is in CrashLoopBackOff"));
+        assert_eq!(speaker(&crashing).unavailable.as_deref(), Some("its pod is in CrashLoopBackOff: no such file"));
     }
 }

@@ -116,6 +116,7 @@ fn each_step_from_metallbs_behaviour_to_the_defaults_runs_under_traffic() {
     }
 
     assert_ne!(traces(cluster), [""; 0]);
-    let is_healthy = |cluster: &Cluster| cluster.ferrolb(&["status"]).ok()?.status.success().then_some(());
-    cluster.wait_for("status has no fault", is_healthy).unwrap();
+    let is_healthy = |cluster: &Cluster| cluster.ferrolb(&["status", "--check"]).ok()?.status.success().then_some(());
+    let healthy = cluster.wait_for("status has no fault", is_healthy);
+    assert!(healthy.is_ok(), "{:?}", cluster.ferrolb(&["status"]));
 }

@@ -85,7 +85,7 @@ fn merge(into: &mut Value, patch: &Value) {
 fn write<T: Serialize + DeserializeOwned>(object: &mut T, change: &Change) {
     let mut value = json!(object);
     match &change.verb {
-        Verb::Put | Verb::Apply => value = json!(change.object),
+        Verb::Put | Verb::Replace | Verb::Apply => value = json!(change.object),
         Verb::Delete => value = Value::Null,
         Verb::Merge(fields) | Verb::MergeByName(fields) => merge(&mut value, fields),
     }

@@ -13,5 +13,5 @@ controller:
   tlsMinVersion: VersionTLS12
   tlsCipherSuites: ""
 speaker:
-  command: /speaker
+  command: /usr/local/bin/speaker
   frr: {enabled: true, metricsPort: 7473, secureMetricsPort: 9121}

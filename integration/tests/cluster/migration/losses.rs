@@ -262,7 +262,8 @@ impl Scene {
         let is_alone =
             |_: &Cluster| self.kubectl("get pods --output=name").lines().all(|pod| pod.starts_with("pod/ferrolb-"));
         self.stage.cluster.wait_for("only ferrolb has pods", |cluster| is_alone(cluster).then_some(())).unwrap();
-        let is_healthy = |cluster: &Cluster| cluster.ferrolb(&["status"]).ok()?.status.success().then_some(());
+        let is_healthy =
+            |cluster: &Cluster| cluster.ferrolb(&["status", "--check"]).ok()?.status.success().then_some(());
         let healthy = self.stage.cluster.wait_for("status has no fault", is_healthy);
         assert!(healthy.is_ok(), "{:?}", self.stage.cluster.ferrolb(&["status"]));
     }

@@ -117,7 +117,7 @@ fn answered(stage: &Stage, addresses: &[IpAddr]) {
 /// Steps 2 and 3 of the documentation, in which only MetalLB announces.
 fn prepare(stage: &Stage) {
     migrate(stage, &["--apply"]);
-    let notes = helm(&stage.cluster, &["install", "ferrolb", CHART, "--wait"], FERROLB);
+    let notes = helm(&stage.cluster, &["upgrade", "--install", "ferrolb", CHART, "--wait"], FERROLB);
     // With their priority they would push MetalLB's out of the nodes.
     let speakers = stage.cluster.get(&["daemonset", "ferrolb-speaker", "--namespace", NAMESPACE]).unwrap();
     assert_eq!(speakers["status"]["desiredNumberScheduled"], 0, "they wait for MetalLB's");
@@ -192,7 +192,7 @@ fn layer_2_does_not_stay_paused_after_speakers_that_cannot_start_or_after_a_sign
     assert!(!status().contains("paused"), "{}", status());
 
     let ended = cluster.interrupt_ferrolb(&["migrate", "metallb", "--rollback", "--apply"], PAUSED, "TERM").unwrap();
-    assert!(ended.contains("Layer 2 is announced again"), "{ended}");
+    assert!(ended.contains("Stopping as soon as") && ended.contains("Layer 2 is announced again"), "{ended}");
     is_announced();
 }
 

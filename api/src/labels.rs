@@ -17,6 +17,9 @@ pub const ON_LINK: &str = "ferrolb.io/on-link";
 /// On Nodes, during a migration from MetalLB or its rollback: the node runs MetalLB's speaker, and none of ferrolb.
 pub const LEFT_TO_METALLB: &str = "ferrolb.io/left-to-metallb";
 
+/// On no Node. L2Advertisements select it while a migration from MetalLB or its rollback pauses layer 2.
+pub const PAUSED_BY_MIGRATION: &str = "ferrolb.io/paused-by-migration";
+
 /// On Nodes, during a node-by-node migration from Calico's BIRD: the daemon that runs the sessions of Calico's resources.
 pub const BGP_DAEMON: &str = "ferrolb.io/bgp-daemon";
 /// Value of [`BGP_DAEMON`]: the speaker of ferrolb, as soon as BIRD has ended.

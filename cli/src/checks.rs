@@ -14,7 +14,7 @@ use crate::faults::{self, ClusterFault};
 use crate::output::Failure;
 use crate::pending::PendingReasons;
 use crate::speakers::SpeakerArgs;
-use crate::{controllers, external_ips, migrate, network_policies, overwrites};
+use crate::{controllers, external_ips, migrate, network_policies, overwrites, paused};
 
 /// The results of the checks.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -57,8 +57,12 @@ impl Checks {
             network_policies::check(args, namespace, down).into_iter().partition(|each| each.code.is_fault());
         faults.extend(of_policies);
 
-        // Without these lists, the addresses are still reported as not announced, and the nodes as having no speaker.
-        faults.extend(migrate::paused(&args.api_server, namespace).unwrap_or_default());
+        let names = block_on(async { Ok(paused::advertisements(&args.api_server.client().await?).await) });
+        for name in names.unwrap_or_default() {
+            faults.push(Fault::new(FaultCode::Configuration, "L2Advertisement", name, paused::MESSAGE));
+        }
+
+        // Without the list, such nodes are still reported as having no speaker.
         let nodes_of_metallb = migrate::nodes_of_metallb(&args.api_server).unwrap_or_default();
         Self { faults, remarks, pending: None, nodes_of_metallb }
     }

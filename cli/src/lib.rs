@@ -38,6 +38,7 @@ mod node_state;
 pub mod offline;
 mod output;
 mod overwrites;
+mod paused;
 mod pending;
 pub mod plan;
 pub mod pools;

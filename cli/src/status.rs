@@ -145,7 +145,7 @@ fn services(answers: &Answers<Status>, faults: &[ClusterFault], printer: Printer
     let mut unannounced = BTreeMap::new();
     let mut outages = BTreeMap::new();
     let mut stale_routes = BTreeMap::new();
-    let codes = [FaultCode::NotAnnounced, FaultCode::NoEndpoints, FaultCode::AnnouncedElsewhere];
+    let codes = [FaultCode::NotAnnounced, FaultCode::NoEndpoints, FaultCode::AnnouncedElsewhere, FaultCode::NotChecked];
     for ClusterFault { fault, .. } in faults {
         let Some(service) = fault.name_of("Service") else { continue };
         match fault.address {

@@ -4,8 +4,8 @@
 //! and the first ones to start would take all addresses, and each such move resets connections. An edit of an advertisement reaches all
 //! speakers at once. An annotation has what the edit replaces, so any later run can undo it.
 
+use ferrolb_api::labels::PAUSED_BY_MIGRATION;
 use ferrolb_api::v1beta1::L2Advertisement;
-use ferrolb_speaker::admin::{Fault, FaultCode};
 use kube::api::{DynamicObject, ListParams};
 use kube::{Client, ResourceExt};
 use serde::{Deserialize, Serialize};
@@ -13,13 +13,10 @@ use serde_json::{Value, json};
 
 use super::label::{LABEL, Product};
 use super::objects::{Change, Verb, list, resource};
-use crate::api_server::{ApiServerArgs, block_on};
 use crate::output::Failure;
 
 /// Annotation of a restricted advertisement, with its [`Original`].
 const ORIGINAL: &str = "ferrolb.io/before-migration";
-/// Label that no node has.
-const PAUSED: &str = "ferrolb.io/paused-by-migration";
 
 /// The nodes that may announce in layer 2.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,7 +48,7 @@ impl Restriction {
         match self {
             Self::To(Product::Metallb) => json!({ "key": LABEL, "operator": "Exists" }),
             Self::To(Product::Ferrolb) => json!({ "key": LABEL, "operator": "DoesNotExist" }),
-            Self::Paused => json!({ "key": PAUSED, "operator": "Exists" }),
+            Self::Paused => json!({ "key": PAUSED_BY_MIGRATION, "operator": "Exists" }),
         }
     }
 
@@ -89,14 +86,6 @@ impl Restriction {
 /// The advertisements in a namespace.
 pub(super) async fn read(client: &Client, namespace: &str) -> Result<Vec<DynamicObject>, Failure> {
     list(client, &resource::<L2Advertisement>(), Some(namespace), &ListParams::default()).await
-}
-
-/// A fault for each advertisement in a namespace that a migration has paused.
-pub(crate) fn paused(args: &ApiServerArgs, namespace: &str) -> Result<Vec<Fault>, Failure> {
-    let message = "a migration has paused it; if `kubectl ferrolb migrate metallb` is no longer running, repeat that command at once";
-    let all = block_on(async { read(&args.client().await?, namespace).await })?;
-    let paused = all.iter().filter(|each| Restriction::of(each) == Some(Restriction::Paused));
-    Ok(paused.map(|each| Fault::new(FaultCode::Configuration, "L2Advertisement", each.name_any(), message)).collect())
 }
 
 /// The change that ends any restriction of an advertisement.

@@ -66,7 +66,8 @@ impl JointMove<'_> {
         let began = clock();
         let mut result = Ok(());
         for (index, group) in groups.iter().enumerate() {
-            remark(format_args!("Layer 2 is paused; moving to {}: {} ...", self.to.name(), group.join(", ")));
+            let nodes = if group.is_empty() { "no further node".to_owned() } else { group.join(", ") };
+            remark(format_args!("Layer 2 is paused; moving to {}: {nodes} ...", self.to.name()));
             let is_last = index + 1 == groups.len();
             let Err(missing) = self.move_group(group, self.to, is_last).await else { continue };
             if can_return {
@@ -74,7 +75,7 @@ impl JointMove<'_> {
                     Ok(()) => format!("these nodes are back with {}", from.name()),
                     Err(missing) => format!("their return to {} is not complete:{missing}", from.name()),
                 };
-                let (nodes, to) = (group.join(", "), self.to.name());
+                let to = self.to.name();
                 result = Err(Failure::Failed(format!("{nodes} cannot move to {to}:{missing}\n{outcome}")));
                 break;
             }

@@ -27,7 +27,6 @@ mod workloads;
 use std::time::Duration;
 
 use advertisements::Restriction;
-pub(crate) use advertisements::paused;
 use baseline::Baseline;
 use clap::{Args, Subcommand};
 use inventory::Inventory;
@@ -279,6 +278,9 @@ impl Metallb {
             plan.problems.extend(self.unmoved(client, inventory).await?);
         }
 
+        if !self.apply && inventory.restriction() == Some(Restriction::Paused) {
+            plan.notes.push(crate::paused::MESSAGE.to_owned());
+        }
         if !plan.joint_move.is_empty() && inventory.uses_layer_2() {
             let groups = Box::pin(bgp::groups(client, inventory, &plan.joint_nodes())).await?;
             plan.notes.push(joint_move::note(inventory, self.target(), groups.len()));

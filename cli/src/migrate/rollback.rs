@@ -15,6 +15,12 @@ use crate::output::Failure;
 /// Label by which a DaemonSet knows the template of a pod.
 const REVISION: &str = "controller-revision-hash";
 
+/// A backup that was deleted too early is written anew, with the objects as the migration has left them. Restoring those would stop all
+/// speakers.
+const LATE_BACKUP: &str = "the backup was made after the migration had begun, so it cannot restore MetalLB's controller and webhooks; \
+                           when ferrolb is uninstalled, run `helm upgrade --force --take-ownership` for MetalLB's release, or \
+                           `kubectl replace` for its manifests";
+
 /// The next changes towards the state before the migration.
 ///
 /// # Errors
@@ -36,7 +42,10 @@ pub(super) fn plan(inventory: &Inventory, options: &Options<'_>) -> Result<Plan,
     let moving: Vec<_> = remaining.extract_if(.., |node| options.selects(node)).collect();
     plan.changes.extend(metallb.daemon_sets().filter(|object| is_stopped(object)).map(confine));
     moves::add(&mut plan, inventory, &moving, Product::Metallb);
+    let (daemon_sets, others): (Vec<_>, Vec<_>) = backup.objects.iter().partition(|object| kind(object) == "DaemonSet");
+    let is_late = daemon_sets.iter().any(|all| is_confined(all) || is_stopped(all));
     if ferrolb.any().is_some() {
+        plan.notes.extend(is_late.then(|| LATE_BACKUP.to_owned()));
         if remaining.is_empty() {
             plan.next =
                 format!("helm uninstall {} --namespace {namespace} --wait, then again: {again}", options.release);
@@ -44,10 +53,14 @@ pub(super) fn plan(inventory: &Inventory, options: &Options<'_>) -> Result<Plan,
         return Ok(plan);
     }
 
+    if is_late {
+        plan.problems.push(LATE_BACKUP.to_owned());
+        return Ok(plan);
+    }
+
     // The rollback deletes the backup.
     plan.problems.extend(loss(inventory, options));
     let restore = |object: &DynamicObject| Change::new(object, "restore from the backup", Verb::Put);
-    let (daemon_sets, others): (Vec<_>, Vec<_>) = backup.objects.iter().partition(|object| kind(object) == "DaemonSet");
     plan.first_restore = Some(plan.changes.len());
     plan.changes.extend(others.into_iter().map(restore));
     plan.changes.extend(daemon_sets.into_iter().map(restore));

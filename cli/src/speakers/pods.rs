@@ -10,6 +10,7 @@ use kube::{Client, ResourceExt};
 
 use crate::api_server::{failed_to, list_all};
 use crate::output::Failure;
+use crate::paused;
 
 /// Label of the speakers' pods, whatever the release is called.
 pub(crate) const COMPONENT: &str = "app.kubernetes.io/component=speaker";
@@ -68,6 +69,7 @@ pub(crate) async fn find(
     let place = namespace.map_or("any namespace".to_owned(), |namespace| format!("namespace {namespace}"));
     match namespaces.len() {
         1 => Ok(speakers),
+        0 if !paused::advertisements(client).await.is_empty() => Err(Failure::Failed(paused::MESSAGE.to_owned())),
         0 if awaits_migration(client).await => Err(Failure::Failed(
             "the nodes are left to MetalLB, so ferrolb has no speaker yet; `kubectl ferrolb migrate metallb` prints the next step"
                 .to_owned(),

@@ -55,6 +55,19 @@ async fn configured(helm: Option<PathBuf>) -> Option<Fixture> {
 }
 
 #[tokio::test]
+async fn a_backup_that_was_deleted_too_early_is_not_restored_from_its_successor() {
+    let Some(fixture) = configured(apiserver::helm().unwrap()).await else { return };
+    fixture.migrated(&["--apply"]).await;
+    fixture
+        .kubectl(&["delete", "secret", "--all-namespaces", "--field-selector=metadata.name=ferrolb-migration"])
+        .await;
+    fixture.migrated(&["--apply"]).await;
+
+    let (code, plan, _) = fixture.migrate(&["--rollback", "--apply"]).await;
+    assert!(code == 2 && plan["problems"].to_string().contains("made after the migration had begun"), "{plan:#}");
+}
+
+#[tokio::test]
 async fn one_command_restores_the_newest_configuration_after_helm_has_deleted_the_crds() {
     let Some(fixture) = configured(apiserver::helm().unwrap()).await else { return };
     let retired = custom("IPAddressPool", "retired", json!({ "addresses": ["198.51.100.0/24"] }));

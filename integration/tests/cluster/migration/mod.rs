@@ -172,7 +172,7 @@ fn layer_2_does_not_stay_paused_after_speakers_that_cannot_start_or_after_a_sign
             cluster.wait_for("a node answers", |cluster| cluster.lab().owner(*address).ok()?).unwrap();
         }
     };
-    let status = || String::from_utf8(cluster.ferrolb(&["status"]).unwrap().stdout).unwrap();
+    let status = || format!("{:?}", cluster.ferrolb(&["status"]).unwrap());
     prepare(stage);
 
     helm(cluster, &["upgrade", "ferrolb", CHART, "--set=speaker.image.tag=missing"], FERROLB);
@@ -182,11 +182,11 @@ fn layer_2_does_not_stay_paused_after_speakers_that_cannot_start_or_after_a_sign
 
     let killed = cluster.interrupt_ferrolb(&["migrate", "metallb", "--apply"], PAUSED, "KILL").unwrap();
     assert!(killed.ends_with("exit code 137\n"), "{killed}");
+    assert!(status().contains("a migration has paused"), "{}", status());
     // The command may have been killed before it moved a node.
     cluster.kubectl(&["label", "nodes", "--all", "ferrolb.io/left-to-metallb-"]).unwrap();
-    cluster
-        .wait_for("status names the pause", |_| status().contains("a migration has paused it").then_some(()))
-        .unwrap();
+    let has_fault = |_: &Cluster| status().contains("L2Advertisement lan").then_some(());
+    cluster.wait_for("the speakers run, and status names the advertisement", has_fault).unwrap();
     migrate(stage, &["--apply"]);
     is_announced();
     assert!(!status().contains("paused"), "{}", status());

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::inventory::Inventory;
 use super::label::{LABEL, Product, confine, confined_affinity, is_confined, is_stopped};
 use super::moves;
-use super::objects::{Change, Verb, is_same, kind, list, reference, resource};
+use super::objects::{Change, Verb, is_same, kind, list, number, reference, resource};
 use super::plan::{Options, Plan, loss};
 use crate::output::Failure;
 
@@ -42,8 +42,7 @@ pub(super) fn plan(inventory: &Inventory, options: &Options<'_>) -> Result<Plan,
     let moving: Vec<_> = remaining.extract_if(.., |node| options.selects(node)).collect();
     plan.changes.extend(metallb.daemon_sets().filter(|object| is_stopped(object)).map(confine));
     moves::add(&mut plan, inventory, &moving, Product::Metallb);
-    let (daemon_sets, others): (Vec<_>, Vec<_>) = backup.objects.iter().partition(|object| kind(object) == "DaemonSet");
-    let is_late = daemon_sets.iter().any(|all| is_confined(all) || is_stopped(all));
+    let is_late = are_migrated(&backup.objects);
     if ferrolb.any().is_some() {
         plan.notes.extend(is_late.then(|| LATE_BACKUP.to_owned()));
         if remaining.is_empty() {
@@ -61,6 +60,7 @@ pub(super) fn plan(inventory: &Inventory, options: &Options<'_>) -> Result<Plan,
     // The rollback deletes the backup.
     plan.problems.extend(loss(inventory, options));
     let restore = |object: &DynamicObject| Change::new(object, "restore from the backup", Verb::Put);
+    let (daemon_sets, others): (Vec<_>, Vec<_>) = backup.objects.iter().partition(|object| kind(object) == "DaemonSet");
     plan.first_restore = Some(plan.changes.len());
     plan.changes.extend(others.into_iter().map(restore));
     plan.changes.extend(daemon_sets.into_iter().map(restore));
@@ -71,6 +71,14 @@ pub(super) fn plan(inventory: &Inventory, options: &Options<'_>) -> Result<Plan,
     let controller = metallb.controller.as_ref().map_or_default(ResourceExt::name_any);
     plan.next = format!("kubectl --namespace {namespace} rollout status deployment/{controller}");
     Ok(plan)
+}
+
+/// Whether a migration has changed these objects of MetalLB. A user may have stopped the controller too, but has left the webhooks.
+fn are_migrated(objects: &[DynamicObject]) -> bool {
+    let of_kind = |name| objects.iter().filter(move |object| kind(object) == name);
+    let has_webhooks = of_kind("ValidatingWebhookConfiguration").next().is_some();
+    let has_stopped_controller = of_kind("Deployment").any(|controller| number(controller, "/spec/replicas") == 0);
+    (has_stopped_controller && !has_webhooks) || of_kind("DaemonSet").any(|all| is_confined(all) || is_stopped(all))
 }
 
 /// Marks the pods that MetalLB has started during the migration as pods of the original templates, so that no rolling update restarts

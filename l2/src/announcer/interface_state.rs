@@ -37,7 +37,7 @@ impl InterfaceState {
     pub(super) fn new(interface: Interface, config: &Config) -> Self {
         Self {
             interface,
-            schedule: Schedule::new(config.refresh),
+            schedule: Schedule::new(config),
             detection: ConflictDetection::new(config.announce_in_use),
             defences: Defences::default(),
             limits: RateLimits::new(),

@@ -53,7 +53,7 @@ pub struct Announcement {
     pub vip: IpAddr,
     /// Interfaces on which the address is announced.
     pub interfaces: Interfaces,
-    /// Any number; a change restarts the burst, and probes an address in use again at once. For instance when a partition
+    /// Any number; a change restarts the burst after a moment, and probes an address in use again at once. For instance when a partition
     /// healed and others may have announced the address meanwhile.
     pub reasserted: u32,
     /// Whether no node of this cluster is known to have had the address. It is probed before it is announced, and

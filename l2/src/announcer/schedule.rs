@@ -23,6 +23,7 @@ use std::time::{Duration, Instant};
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 
+use super::Config;
 use super::rate_limit::RateLimits;
 use super::timers::Timers;
 
@@ -39,6 +40,10 @@ const ROUNDS: [Duration; 7] = [
 
 /// The last round of a burst, after which the refreshes begin.
 const LAST_ROUND: Stage = Stage::Round(6);
+
+/// Time before an address is reasserted. Clients may be with a node that has just returned from a partition, and that goes on serving
+/// them. They must not come here before this node has probed it, and passes their packets on to it: a UDP session would change its pod.
+const BEFORE_REASSERTION: Duration = Duration::from_millis(200);
 
 /// Time from a probe to the refresh that waits for its answer.
 const AFTER_PROBE: Duration = Duration::from_millis(25);
@@ -105,13 +110,18 @@ impl Entry {
 #[derive(Debug)]
 pub(super) struct Schedule {
     refresh: Duration,
+    /// Whether a node that has lost an address serves its clients no longer, so that a reassertion must not wait.
+    reasserts_at_once: bool,
     addresses: Timers<Queue, Entry>,
 }
 
 impl Schedule {
-    /// `refresh`: mean time between two refreshes of an address; zero: none.
-    pub(super) fn new(refresh: Duration) -> Self {
-        Self { refresh, addresses: Timers::new(Entry::timer) }
+    pub(super) fn new(config: &Config) -> Self {
+        Self {
+            refresh: config.refresh,
+            reasserts_at_once: config.is_control_plane,
+            addresses: Timers::new(Entry::timer),
+        }
     }
 
     /// Announces exactly the addresses of `desired`, each with its number [`Entry::reasserted`]: starts a burst for the new
@@ -119,12 +129,15 @@ impl Schedule {
     pub(super) fn assign(&mut self, now: Instant, desired: &BTreeMap<IpAddr, u32>) -> bool {
         let mut changed = self.retain(|vip| desired.contains_key(&vip));
         for (&vip, &reasserted) in desired {
-            let announced = match self.addresses.get(vip) {
+            let known = self.addresses.get(vip);
+            let announced = known.is_some_and(|entry| entry.announced);
+            let (stage, due) = match known {
                 Some(entry) if entry.reasserted == reasserted => continue,
-                Some(entry) => entry.announced,
-                None => false,
+                Some(entry) if entry.stage == Stage::Round(0) => (entry.stage, entry.due),
+                Some(_) if announced && !self.reasserts_at_once => (Stage::Round(0), now + BEFORE_REASSERTION),
+                Some(_) | None => (Stage::First, now),
             };
-            self.addresses.insert(vip, Entry { due: now, reasserted, stage: Stage::First, announced });
+            self.addresses.insert(vip, Entry { due, reasserted, stage, announced });
             changed = true;
         }
         changed

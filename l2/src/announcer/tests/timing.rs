@@ -37,19 +37,32 @@ fn reassertion_restarts_the_burst_and_keeps_the_time_of_announcement() {
     fixture.take();
     fixture.handle(Input::Announce(vec![Announcement { reasserted: 7, ..everywhere(vip(1)) }, everywhere(vip(2))]));
     fixture.run_until(30_000 * MS);
-    assert_eq!(fixture.times(vip(1), Purpose::Announce), BURST.map(|at| at + 10_000));
+    assert_eq!(fixture.times(vip(1), Purpose::Announce), BURST.map(|at| at + 10_200));
     assert_eq!(fixture.times(vip(2), Purpose::Announce), []);
     assert_eq!(fixture.status(vip(1)).interfaces, since);
 }
 
 #[test]
-fn reassertion_in_the_middle_of_a_burst_starts_it_from_the_beginning() {
+fn reassertion_in_the_middle_of_a_burst_starts_it_from_the_beginning_and_a_second_one_does_not_postpone_it() {
     let mut fixture = Fixture::announcing([vip(1)]);
     fixture.run_until(300 * MS);
     fixture.take();
     fixture.handle(Input::Announce(vec![Announcement { reasserted: 1, ..everywhere(vip(1)) }]));
+    fixture.run_until(400 * MS);
+    fixture.handle(Input::Announce(vec![Announcement { reasserted: 2, ..everywhere(vip(1)) }]));
     fixture.run_until(30_000 * MS);
-    assert_eq!(fixture.times(vip(1), Purpose::Announce), BURST.map(|at| at + 300));
+    assert_eq!(fixture.times(vip(1), Purpose::Announce), BURST.map(|at| at + 500));
+}
+
+#[test]
+fn the_address_of_an_api_server_is_reasserted_at_once() {
+    let mut fixture = Fixture::new(Config { is_control_plane: true, ..Config::default() });
+    fixture.handle(Input::Interfaces(vec![interface(ETH0)]));
+    fixture.announce([vip(1)]);
+    fixture.run_until(10_000 * MS);
+    fixture.take();
+    fixture.handle(Input::Announce(vec![Announcement { reasserted: 1, ..everywhere(vip(1)) }]));
+    assert_eq!(fixture.times(vip(1), Purpose::Announce).first(), Some(&10_000));
 }
 
 #[test]

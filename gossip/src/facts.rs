@@ -61,6 +61,8 @@ const TUNNEL_ADDRESSES: u8 = 19;
 const UNREACHABLE_PODS: u8 = 20;
 /// Tag of a node that is flapping: an empty item.
 const FLAPPING: u8 = 21;
+/// Tag of the sick nodes, as in [`SUBNETS`].
+const SICK_NODES: u8 = 22;
 
 /// The state of a node's BGP sessions with other nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -125,6 +127,9 @@ pub struct Facts {
     /// all its pods in that family.
     #[serde(default, rename = "unreachablePods", skip_serializing_if = "BTreeSet::is_empty")]
     pub unreachable_pods: BTreeSet<IpNet>,
+    /// Those of the prefixes that are avoided because of an impairment of their node, and no longer than that lasts.
+    #[serde(default, rename = "sickNodes", skip_serializing_if = "BTreeSet::is_empty")]
+    pub sick_nodes: BTreeSet<IpNet>,
     /// Whether the node withholds the routes to its pods until Calico's Felix has programmed it.
     #[serde(default, rename = "awaitsFelix", skip_serializing_if = "std::ops::Not::not")]
     pub awaits_felix: bool,
@@ -200,6 +205,7 @@ impl Facts {
         self.pod_routes = self.pod_routes.into_iter().take(Self::MAX_ADDRESSES).collect();
         self.tunnel_addresses = self.tunnel_addresses.into_iter().take(Self::MAX_ADDRESSES).collect();
         self.unreachable_pods = self.unreachable_pods.into_iter().take(Self::MAX_ADDRESSES).collect();
+        self.sick_nodes = self.sick_nodes.into_iter().take(Self::MAX_ADDRESSES).collect();
         self.addresses = self.addresses.into_iter().take(Self::MAX_ADDRESSES).collect();
         self.in_use = self.in_use.into_iter().take(Self::MAX_ADDRESSES).collect();
         self.control_plane = self.control_plane.into_iter().take(Self::MAX_ADDRESSES).collect();
@@ -216,6 +222,7 @@ impl Facts {
             self.pod_routes.clear();
             self.tunnel_addresses.clear();
             self.unreachable_pods.clear();
+            self.sick_nodes.clear();
             self.addresses.clear();
             self.in_use.clear();
             self.control_plane.clear();
@@ -262,7 +269,9 @@ impl Facts {
             }
             tlv::write(&mut out, PASSES, &item);
         }
-        for (tag, prefixes) in [(POD_ROUTES, &self.pod_routes), (UNREACHABLE_PODS, &self.unreachable_pods)] {
+        for (tag, prefixes) in
+            [(POD_ROUTES, &self.pod_routes), (UNREACHABLE_PODS, &self.unreachable_pods), (SICK_NODES, &self.sick_nodes)]
+        {
             if !prefixes.is_empty() {
                 tlv::write(&mut out, tag, &encode_subnets(prefixes));
             }
@@ -324,6 +333,7 @@ impl Facts {
                 TUNNEL_ADDRESSES => facts.tunnel_addresses = decode_addresses(item),
                 AWAITS_FELIX => facts.awaits_felix = true,
                 BOOT_ID => facts.boot_id = item.first_chunk().copied().map(u32::from_be_bytes),
+                SICK_NODES => facts.sick_nodes = decode_subnets(item).unwrap_or_default(),
                 FLAPPING => facts.flapping = true,
                 KEEPS_ADVERTISEMENT => facts.keeps_advertisement = true,
                 ADDRESSES => facts.addresses = decode_addresses(item),
@@ -445,6 +455,7 @@ mod tests {
             pod_routes: ["10.244.1.0/24".parse().unwrap()].into(),
             tunnel_addresses: [[10, 244, 0, 0].into()].into(),
             unreachable_pods: ["10.244.2.0/26".parse().unwrap()].into(),
+            sick_nodes: ["10.0.0.2/32".parse().unwrap()].into(),
             awaits_felix: true,
             boot_id: Some(7),
             flapping: true,
@@ -512,6 +523,7 @@ mod tests {
             passes: Some((0..100).map(|cause| impairment((cause, ipv6, 128, true)).check()).collect()),
             pod_routes: (0..100_u8).map(|number| IpAddr::from([number; 16]).into()).collect(),
             unreachable_pods: (0..100_u8).map(|number| IpAddr::from([number; 16]).into()).collect(),
+            sick_nodes: (0..100_u8).map(|number| IpAddr::from([number; 16]).into()).collect(),
             tunnel_addresses: (0..100_u8).map(|number| [number; 16].into()).collect(),
             awaits_felix: true,
             boot_id: Some(7),

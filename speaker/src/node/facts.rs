@@ -25,6 +25,7 @@ impl Node {
             pod_routes: self.snapshot.host.pod_routes.clone(),
             tunnel_addresses: self.snapshot.host.tunnel_addresses.clone(),
             unreachable_pods: self.snapshot.host.unreachable_pods.clone(),
+            sick_nodes: self.snapshot.host.sick_nodes.clone(),
             awaits_felix: awaits_felix(&self.snapshot),
             boot_id: self.boot_id,
             keeps_advertisement: self.configuration.config().is_some_and(|config| config.keeps_advertisement),

@@ -181,6 +181,7 @@ impl Node {
         self.add_results(&mut host);
         host.silent_nodes.clone_from(&self.lost_pods.silent_nodes);
         host.unreachable_pods.clone_from(&self.lost_pods.unreachable);
+        host.sick_nodes.clone_from(&self.lost_pods.sick_nodes);
         if *before != host {
             if host.gossip_address_gone && !before.gossip_address_gone {
                 let address = self.links.address.ip();

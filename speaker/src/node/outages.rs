@@ -21,6 +21,8 @@ pub(super) struct LostPods {
     pub(super) silent_nodes: BTreeSet<NodeName>,
     /// See [`Facts::unreachable_pods`].
     pub(super) unreachable: BTreeSet<IpNet>,
+    /// See [`Facts::sick_nodes`].
+    pub(super) sick_nodes: BTreeSet<IpNet>,
 }
 
 impl Node {
@@ -84,6 +86,7 @@ impl Node {
     pub(super) fn find_lost_pods(&self) -> LostPods {
         let mut silent_nodes = BTreeSet::new();
         let mut unreachable = Vec::new();
+        let mut sick_nodes = BTreeSet::new();
         let has_no_route =
             |name: &NodeName| self.checks.report.as_ref().is_some_and(|it| it.unrouted_nodes.contains(name.as_str()));
         for (name, outage) in self.outages() {
@@ -95,7 +98,12 @@ impl Node {
                 }
                 Outage::Sick(family) => {
                     let of_family = addresses.filter(|it| family.is_none_or(|family| family == Family::of(*it)));
-                    unreachable.extend(of_family.map(IpNet::from));
+                    let prefixes: Vec<IpNet> = of_family.map(IpNet::from).collect();
+                    // Otherwise the routers have lost its pods.
+                    if self.checks.report.as_ref().is_some_and(|report| report.sick_nodes.contains_key(&name)) {
+                        sick_nodes.extend(&prefixes);
+                    }
+                    unreachable.extend(prefixes);
                 }
                 Outage::Unrouted(pods) if has_no_route(&name) => {
                     let of_family = addresses.filter(|own| pods.iter().any(|pod| pod.is_ipv4() == own.is_ipv4()));
@@ -109,7 +117,8 @@ impl Node {
         }
 
         // The other members must judge this node by the same prefixes as it does itself.
-        LostPods { silent_nodes, unreachable: unreachable.into_iter().take(Facts::MAX_ADDRESSES).collect() }
+        let unreachable: BTreeSet<IpNet> = unreachable.into_iter().take(Facts::MAX_ADDRESSES).collect();
+        LostPods { silent_nodes, sick_nodes: &sick_nodes & &unreachable, unreachable }
     }
 
     /// The outage of a node that has been dead for so long that its clients are reset.

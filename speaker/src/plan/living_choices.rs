@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ferrolb_gossip::{Impairment, NodeName};
-use ferrolb_source::{Cluster, Endpoint, KubeProxy, TrafficPolicy};
+use ferrolb_source::{Cluster, Endpoint, KubeProxy, Node, TrafficPolicy};
 use ipnet::IpNet;
 
 use super::{POD_CAUSES, Snapshot, Strategy};
@@ -32,7 +32,6 @@ pub(super) struct LivingChoices(BTreeMap<IpAddr, BTreeSet<NodeName>>);
 impl BestChoice {
     /// That of a member, for an address for which the members `without_choice` have no living one.
     pub(super) fn of(snapshot: &Snapshot, name: &NodeName, without_choice: &BTreeSet<NodeName>) -> Self {
-        let concerns_pods = |found: &Impairment| POD_CAUSES.contains(&found.cause) && !found.scope.is_port();
         if without_choice.contains(name) {
             Self::Dead
         } else if !without_choice.is_empty() && snapshot.impairments(name).iter().any(concerns_pods) {
@@ -47,8 +46,8 @@ impl LivingChoices {
     pub(super) fn new(snapshot: &Snapshot) -> Self {
         let Snapshot { options, cluster, view, host, .. } = snapshot;
         let mut choices = Self::default();
-        let avoided: BTreeSet<IpNet> =
-            view.members.keys().filter_map(|name| snapshot.unreachable_pods(name)).flatten().copied().collect();
+        let unreachable = unreachable_pods(snapshot);
+        let avoided: BTreeSet<IpNet> = unreachable.values().flatten().copied().collect();
         let may_move = options.checks.is_move() && options.strategy == Strategy::Balanced;
         if !may_move || host.silent_nodes.is_empty() && avoided.is_empty() {
             return choices;
@@ -76,7 +75,7 @@ impl LivingChoices {
             for name in view.members.keys() {
                 let is_avoided = |pod: &Endpoint| {
                     pod.node.as_deref() != Some(name.as_str())
-                        && snapshot.unreachable_pods(name).is_some_and(|prefixes| is_among(cluster, pod, prefixes))
+                        && unreachable.get(name).is_some_and(|prefixes| is_among(cluster, pod, prefixes))
                 };
                 if lacks_choice(cluster, name, endpoints, |pod| is_silent(pod) || is_avoided(pod)) {
                     without_choice.insert(name.clone());
@@ -97,6 +96,35 @@ impl LivingChoices {
     pub(super) fn without_choice(&self, addresses: &[IpAddr]) -> BTreeSet<NodeName> {
         addresses.iter().filter_map(|address| self.0.get(address)).flatten().cloned().collect()
     }
+}
+
+fn concerns_pods(found: &Impairment) -> bool {
+    POD_CAUSES.contains(&found.cause) && !found.scope.is_port()
+}
+
+/// The pods that each member avoids although their nodes run, for the members that avoid any.
+///
+/// The members learn of a sick node's recovery one after the other. The first one would seem to have the only living choice, and attract
+/// the addresses. So what a member says about a sick node counts only while that node still reports an impairment.
+fn unreachable_pods(snapshot: &Snapshot) -> BTreeMap<&NodeName, BTreeSet<IpNet>> {
+    let Snapshot { me, view, host, .. } = snapshot;
+    let mut impaired = BTreeSet::new();
+    for name in view.members.keys().filter(|name| snapshot.impairments(name).iter().any(concerns_pods)) {
+        impaired.extend(snapshot.node(name).into_iter().flat_map(Node::addresses).map(IpNet::from));
+    }
+
+    let mut by_member = BTreeMap::new();
+    for name in view.members.keys() {
+        let (all, sick) = match view.facts.get(name) {
+            _ if name == me => (&host.unreachable_pods, &host.sick_nodes),
+            Some(facts) => (&facts.unreachable_pods, &facts.sick_nodes),
+            None => continue,
+        };
+        if !all.is_empty() {
+            by_member.insert(name, all - &(sick - &impaired));
+        }
+    }
+    by_member
 }
 
 /// Whether the kube-proxy of a node chooses only lost endpoints for some port.

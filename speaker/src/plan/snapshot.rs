@@ -119,6 +119,9 @@ pub struct HostState {
     /// The other avoided pods, as in [`Facts::unreachable_pods`](ferrolb_gossip::Facts::unreachable_pods).
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub unreachable_pods: BTreeSet<IpNet>,
+    /// Those of them that are on sick nodes, as in [`Facts::sick_nodes`](ferrolb_gossip::Facts::sick_nodes).
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub sick_nodes: BTreeSet<IpNet>,
     /// The sockets of another BGP daemon on this node, also while that daemon may only be restarting.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub other_sockets: BTreeSet<OtherSocket>,
@@ -353,15 +356,6 @@ impl Snapshot {
     /// The passes of a member; `None`: its facts have not arrived.
     pub(crate) fn passes(&self, name: &NodeName) -> Option<&BTreeSet<Check>> {
         if *name == self.me { Some(&self.host.passes) } else { self.view.facts.get(name)?.passes.as_ref() }
-    }
-
-    /// The pods that a member avoids although their nodes run; `None`: its facts have not arrived.
-    pub(super) fn unreachable_pods(&self, name: &NodeName) -> Option<&BTreeSet<IpNet>> {
-        if *name == self.me {
-            Some(&self.host.unreachable_pods)
-        } else {
-            Some(&self.view.facts.get(name)?.unreachable_pods)
-        }
     }
 
     /// Whether a check passes on a member, unless that has an impairment.

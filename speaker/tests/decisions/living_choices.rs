@@ -141,3 +141,15 @@ fn an_address_goes_to_the_only_node_that_reaches_its_pods() {
         assert_eq!((world.plan("node-c").claims == [vip()]).then_some("node-c"), expected, "{unreachable}");
     }
 }
+
+#[test]
+fn a_member_that_has_not_yet_learned_of_a_sick_nodes_recovery_keeps_its_address() {
+    let mut world = zoned(World::new());
+    set_pods(&mut world, "{addresses: [10.244.3.2], nodeName: node-c}");
+    let owner = facts(&mut world, "node-a");
+    owner.unreachable_pods = ["192.0.2.3/32".parse().unwrap()].into();
+    owner.sick_nodes = owner.unreachable_pods.clone();
+    for node in ["node-b", "node-c"] {
+        assert!(world.plan(node).claims.is_empty(), "{node}");
+    }
+}

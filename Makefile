@@ -13,7 +13,7 @@ RUN = $(CARGO) test --locked --workspace --no-fail-fast
 include make/tools.mk make/schedule.mk make/kernels.mk make/soak.mk make/lints.mk make/macos.mk
 
 .PHONY: help setup demo cluster-demo kind test-kernel test-arm64 test test-cluster test-versions test-long ci conformance released check simulation \
-  fuzz kubernetes bench compare soak chart image release release-test docs site fmt lint check-macos screenshot
+  properties fuzz kubernetes bench compare soak chart image release release-test docs site fmt lint advisories check-macos screenshot
 
 help: ## List the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -53,7 +53,7 @@ test-arm64: ## Test the programs of `make image ARCH=arm64` on Debian's arm64 ke
 
 test: schedule ## Run the tests that do not need Kubernetes, Helm or Go: unit, simulation, fuzzers, routers and the daemons in namespaces
 test-cluster: schedule ## Run the Kubernetes tests: API server, chart, cluster, migration (needs Go; the cluster needs root)
-test-long: schedule ## Run the long checks: the tests of integration/variants.txt, lint, the long simulations, a minute for each fuzzer
+test-long: schedule ## Run the long checks: the tests of integration/variants.txt, lint, the long simulations, new seeds for the property tests, a minute for each fuzzer
 ci: schedule ## Run `test`, the lints, and those tests of `test-cluster` that .ci/kubernetes-tests.txt names
 
 VERSIONS = 1.25 1.37
@@ -102,7 +102,13 @@ check: ## Run quick checks (under two minutes): fmt, clippy, the unit tests of t
 simulation: ## Simulate random faults in virtual time: 1,000 runs each of election, rings and BGP sessions (SEEDS), 200 of routes to pods (POD_SEEDS), 2,000 twins (TWIN_SEEDS)
 	TEST_TIME_LIMIT=14400 SEEDS=$${SEEDS:-1000} TWIN_SEEDS=$${TWIN_SEEDS:-2000} $(RUN) --test simulation --test rings --test session -- --show-output
 
-FUZZ = TEST_TIME_LIMIT=$$((4800 + 20 * $${FUZZ_SECONDS:-60})) FUZZ_SECONDS=$${FUZZ_SECONDS:-60} $(RUN) --quiet
+# Each run of a long tier draws one seed for all its parts, and prints it.
+export NEW_SEED := $(or $(PROPTEST_RNG_SEED),$(NEW_SEED),$(shell echo $$((RANDOM << 15 | RANDOM))))
+SEEDED = PROPTEST_RNG_SEED=$(NEW_SEED)
+properties: ## Run the unit and property tests with a new seed (PROPTEST_RNG_SEED=7 repeats one)
+	$(SEEDED) $(call WITHOUT_KUBERNETES,$(UNIT_TESTS) fuzz,--lib)
+
+FUZZ = $(SEEDED) SEED=$(or $(SEED),$(NEW_SEED)) TEST_TIME_LIMIT=$$((4800 + 20 * $${FUZZ_SECONDS:-60})) FUZZ_SECONDS=$${FUZZ_SECONDS:-60} $(RUN) --quiet
 fuzz: ## Fuzz the network protocols for a minute each (FUZZ_SECONDS): gossip, ARP and NDP, BGP, BFD
 	$(FUZZ) --lib -- fuzz --nocapture
 	$(FUZZ) --test fuzz -- --nocapture
@@ -163,6 +169,9 @@ fmt: ## Format the code
 	$(CARGO) fmt --all
 
 lint: tools lint-scripts lint-python lint-javascript lint-workflows lint-site ## Run all linters: fmt, clippy (also on each leaf crate without its driver), documentation, dependencies, scripts, workflows, links
+
+advisories: tools ## Check the crates against the security advisories of RustSec (needs access to GitHub)
+	$(CARGO) deny check advisories
 
 check-macos: ## Check that the command line compiles for macOS; nothing is linked or run
 

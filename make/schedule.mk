@@ -41,6 +41,7 @@ schedule:
 	@$(CARGO) fmt --all --check
 	@$(STEP) --begin
 	@echo "each part prints a line when it ends; logs are in $(TEST_LOGS) (the first build takes some minutes) ..."
+	@$(if $(filter test-long,$(TIERS)),echo "the seed of the property tests and fuzzers is PROPTEST_RNG_SEED=$(NEW_SEED)")
 	@GOGC=300 $(MAKE) --no-print-directory --jobs --keep-going TIERS='$(TIERS)' rows; \
 	  made=$$?; $(STEP) --summary && exit $$made
 rows: $(ROWS)
@@ -80,4 +81,4 @@ row-lint: part-tests
 row-variants: part-tests $(filter row-labs row-api-server,$(ROWS))
 	@$(STEP) variants $(RUN) --test end_to_end -- --show-output --test-threads=3 $(VARIANTS); true
 row-long: part-tests
-	@+for part in simulation fuzz; do $(STEP) $$part $(IN_IDLE_TIME) $(SUBMAKE) $$part; done; true
+	@+for part in simulation properties fuzz; do $(STEP) $$part $(IN_IDLE_TIME) $(SUBMAKE) $$part; done; true

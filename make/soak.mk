@@ -1,8 +1,10 @@
 # The soak tests. Each command also runs alone.
 
 soak: export TEST_TIME_LIMIT ?= 86400
+soak: export PROPTEST_RNG_SEED = $(NEW_SEED)
 soak:
 	@lab/setup.sh cluster routers keepalived browser quic
+	@echo "PROPTEST_RNG_SEED=$$PROPTEST_RNG_SEED"
 	SEEDS=$${SEEDS:-100000} $(CARGO) test --release --locked -p ferrolb-integration --test simulation -- --nocapture
 	MINUTES=$${MINUTES:-60} NODES=$${NODES:-64} RUNS=$${RUNS:-3} $(CARGO) test --release --locked -p ferrolb-gossip --test simulation -- wrongly --nocapture
 	ITERATIONS=$${ITERATIONS:-100000000} $(CARGO) test --release --locked -p ferrolb-gossip --lib -- fuzz --nocapture

@@ -124,7 +124,7 @@ mod tests {
     fn a_fuzzed_answer_is_refused() {
         let seconds = std::env::var("FUZZ_SECONDS").map_or(0, |seconds| seconds.parse().unwrap());
         let began = origin();
-        let mut runner = TestRunner::deterministic();
+        let mut runner = TestRunner::default();
         let mutations = (answers(), any::<Index>(), 1..=u8::MAX);
 
         for _ in (0_u64..).take_while(|done| *done < 1_000 || began.elapsed().as_secs() < seconds) {

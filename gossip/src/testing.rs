@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::time::Instant;
 
-use proptest::test_runner::{Config, RngSeed};
+use proptest::test_runner::Config;
 
 use crate::claim::Claim;
 
@@ -13,9 +13,9 @@ pub(crate) fn origin() -> Instant {
     Instant::now()
 }
 
-/// Configuration of proptest with a fixed seed, so that each run has the same cases.
+/// Configuration of proptest.
 pub(crate) fn cases() -> Config {
-    Config { cases: 512, rng_seed: RngSeed::Fixed(20_260_101), failure_persistence: None, ..Config::default() }
+    Config::with_cases(512)
 }
 
 /// A first claim of the node with that name.

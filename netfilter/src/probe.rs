@@ -154,7 +154,7 @@ mod tests {
     fn a_fuzzed_reply_is_read_only_if_it_is_whole() {
         let seconds = std::env::var("FUZZ_SECONDS").map_or(0, |seconds| seconds.parse().unwrap());
         let began = std::time::Instant::now();
-        let mut runner = TestRunner::deterministic();
+        let mut runner = TestRunner::default();
         let mutations = (0..=24_usize, prop::collection::vec((0..24_usize, any::<u8>()), 0..3));
 
         for _ in (0_u64..).take_while(|done| *done < 1_000 || began.elapsed().as_secs() < seconds) {

@@ -19,10 +19,9 @@ pub(super) fn origin() -> Instant {
     Instant::now()
 }
 
-/// Proptest with the same cases in each run.
+/// Configuration of proptest.
 pub(super) fn cases() -> proptest::test_runner::Config {
-    let rng_seed = proptest::test_runner::RngSeed::Fixed(20_260_101);
-    proptest::test_runner::Config { cases: 512, rng_seed, failure_persistence: None, ..Default::default() }
+    proptest::test_runner::Config::with_cases(512)
 }
 
 /// Configuration of speaker 192.0.2.`number` in AS 64500 + `number`, which accepts any external peer.

@@ -297,7 +297,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
         #[test]
         fn any_selector_is_evaluated_as_it_was_put_together((text, expected) in generated()) {

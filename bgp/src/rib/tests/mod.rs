@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
 use ipnet::IpNet;
-use proptest::test_runner::{Config, RngSeed};
+use proptest::test_runner::Config;
 
 use super::*;
 use crate::wire::{AddPath, Attributes, Community, Message, Parameters, RefreshKind, Template, decode};
@@ -255,7 +255,7 @@ fn receive(rib: &mut Rib, peer: PeerId, session: &Session, octets: &[u8]) -> Res
 /// Configuration of proptest; the variable `CASES` sets the number of cases.
 fn cases() -> Config {
     let cases = std::env::var("CASES").map_or(128, |cases| cases.parse().unwrap());
-    Config { cases, rng_seed: RngSeed::Fixed(20_260_101), failure_persistence: None, ..Config::default() }
+    Config::with_cases(cases)
 }
 
 /// An arbitrary origin of virtual time.

@@ -48,6 +48,7 @@ pub mod replay;
 pub mod routes;
 pub mod speakers;
 pub mod status;
+mod unannounced;
 pub mod values;
 pub mod wait;
 pub mod web;

@@ -13,6 +13,7 @@ use crate::node_state::NodeState;
 use crate::output::{Failure, Printer, list_cell, table};
 use crate::pending::PendingReasons;
 use crate::speakers::{Answers, Speakers};
+use crate::unannounced::Unannounced;
 use crate::{connections, fault_view};
 
 /// Prints the faults, the state of every speaker and what it announces; for the local speaker also the other nodes as it sees them.
@@ -50,7 +51,7 @@ pub fn status(speakers: Speakers<'_>, check: bool, printer: Printer) -> Result<(
     }
     statuses.outcome()?;
 
-    match faults.len() {
+    match fault_view::by_cause(&faults).len() {
         1 if check => Err(Failure::Failed("there is 1 fault".to_owned())),
         count @ 2.. if check => Err(Failure::Failed(format!("there are {count} faults"))),
         _ => Ok(()),
@@ -80,12 +81,24 @@ fn view(
     coverage: &Coverage,
     printer: Printer,
 ) -> String {
+    let with_remarks = [faults, remarks].concat();
+    let assigned = answers.rows(|status| &status.services).map(|(_, it)| (it.service.as_str(), it.address));
+    let mut first = fault_view::faults(faults, coverage, printer);
+    if let Some(sentence) = Unannounced::new(assigned, &with_remarks).sentence() {
+        let sentence = printer.mark(false, &(sentence + "."));
+        first = if faults.is_empty() {
+            format!("{} {sentence}\n", first.trim_end())
+        } else {
+            format!("{sentence}\n\n{first}")
+        };
+    }
+
     let mut parts = vec![
-        fault_view::faults(faults, coverage, printer),
+        first,
         fault_view::remedies(faults),
         fault_view::remarks(remarks),
         nodes(answers, faults, coverage, printer),
-        services(answers, &[faults, remarks].concat(), printer),
+        services(answers, &with_remarks, printer),
     ];
     parts.retain(|part| !part.is_empty());
     parts.join("\n")
@@ -238,6 +251,32 @@ mod tests {
         assert_eq!(rows[1..4], ["node-1 ready 0.2.0 2 1", "node-2 ready 0.2.0 2 0", "node-3 unknown - - -"]);
         assert_eq!(rows[5], "default/web 192.0.2.1 node-1");
         assert_eq!(rows.len(), 6, "{rows:?}");
+    }
+
+    #[test]
+    fn the_headline_counts_the_addresses_that_no_node_announces() {
+        let headline = |reported: &[(&str, &str, u8)]| {
+            let assigned = [("a", 1), ("b", 1), ("c", 2), ("d", 3)].map(|(name, host)| {
+                json!({"service": name, "address": format!("192.0.2.{host}"), "protocol": "layer2", "announce": false, "reason": ""})
+            });
+            let answers = cluster([("a", Ok(node(&assigned)))]);
+            let all = reported.iter().map(|(code, name, host)| {
+                let fault = json!({"code": code, "object": format!("Service {name}"), "address": format!("192.0.2.{host}"), "message": ""});
+                ClusterFault { fault: serde_json::from_value(fault).unwrap(), nodes: BTreeSet::new() }
+            });
+            let (faults, remarks): (Vec<_>, Vec<_>) = all.partition(|each| each.fault.code.is_fault());
+            rows(&view(&answers, &faults, &remarks, &Coverage::Cluster, Printer::new(Format::Table))).remove(0)
+        };
+        assert_eq!(headline(&[("noEndpoints", "c", 2)]), "No faults. 1 of 3 addresses is not announced.");
+        assert_eq!(
+            headline(&[("noEndpoints", "c", 2), ("addressInUse", "d", 3)]),
+            "2 of 3 addresses are not announced."
+        );
+        assert_eq!(
+            headline(&[("notAnnounced", "a", 1), ("noEndpoints", "b", 1)]),
+            "1 of 3 addresses is not announced."
+        );
+        assert_eq!(headline(&[("noEndpoints", "a", 1), ("announcedElsewhere", "d", 3)]), "No faults.");
     }
 
     #[test]

@@ -11,10 +11,11 @@ use ferrolb_speaker::node::MoveCause;
 use jiff::Timestamp;
 
 use super::state::{SpeakerState, State};
-use crate::fault_view::Coverage;
+use crate::fault_view::{Coverage, by_cause};
 use crate::faults::{self, ClusterFault};
 use crate::node_state::NodeState;
 use crate::speakers::{Answer, Answers, ExecError, Speaker};
+use crate::unannounced::Unannounced;
 
 /// The state of a node, a session or an address, worst first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,7 +32,10 @@ pub(super) struct Model<'a> {
     pub(super) time: Timestamp,
     pub(super) coverage: Coverage,
     pub(super) faults: Vec<ClusterFault>,
+    /// Number of rows that show the faults: a cause that several nodes share has one.
+    pub(super) fault_rows: usize,
     pub(super) remarks: Vec<ClusterFault>,
+    pub(super) unannounced: Unannounced,
     /// By name.
     pub(super) nodes: Vec<Node<'a>>,
     /// By name.
@@ -79,7 +83,7 @@ pub(super) struct Address<'a> {
     pub(super) since: Option<Timestamp>,
     /// Number of moves in the journals, without conflicts.
     pub(super) moves: u64,
-    /// Whether no speaker announces the address on purpose.
+    /// Whether no speaker announces the address on purpose: it has no endpoints, or another program announces it.
     pub(super) is_left_out: bool,
 }
 
@@ -112,7 +116,9 @@ impl<'a> Model<'a> {
         let missing: BTreeSet<&str> = state.current(now).flat_map(|(_, node)| node.missing_members()).collect();
         let faults = merged_faults(state, &missing, is_whole, now);
         let remarks = state.checks.remarks_with(state.current(now).map(|(_, node)| &node.overview.status));
-        let addresses = addresses(state, &[&faults[..], &remarks].concat(), &missing, now);
+        let with_remarks = [&faults[..], &remarks].concat();
+        let addresses = addresses(state, &with_remarks, &missing, now);
+        let unannounced = Unannounced::new(addresses.iter().map(|it| (it.service, it.ip)), &with_remarks);
 
         let mut names: BTreeSet<&str> = state.nodes.keys().map(String::as_str).collect();
         names.extend(&missing);
@@ -133,7 +139,9 @@ impl<'a> Model<'a> {
         if is_whole && coverage.not_asked().is_none_or(BTreeSet::is_empty) {
             coverage = Coverage::Cluster;
         }
-        Self { time, coverage, faults, remarks, routers: routers(&nodes), nodes, addresses, moves }
+        let fault_rows = by_cause(&faults).len();
+        let routers = routers(&nodes);
+        Self { time, coverage, faults, fault_rows, remarks, unannounced, nodes, routers, addresses, moves }
     }
 
     pub(super) fn node(&self, name: &str) -> Option<&Node<'a>> {
@@ -142,6 +150,11 @@ impl<'a> Model<'a> {
 
     pub(super) fn has_ready_speaker(&self) -> bool {
         self.nodes.iter().any(|node| node.age.is_none() && node.overview.is_some_and(|overview| overview.status.ready))
+    }
+
+    /// The nodes whose speakers have never answered, so that not even the number of their sessions is known.
+    pub(super) fn nodes_without_answer(&self) -> impl Iterator<Item = &Node<'a>> {
+        self.nodes.iter().filter(|node| node.overview.is_none())
     }
 
     pub(super) fn sessions(&self) -> impl Iterator<Item = Session<'a>> {
@@ -348,7 +361,8 @@ impl<'a> Address<'a> {
 
     fn add_fault(&mut self, fault: &Fault) {
         if !fault.code.is_fault() {
-            if self.health == Health::Unknown {
+            let is_chosen = [FaultCode::NoEndpoints, FaultCode::AnnouncedElsewhere].contains(&fault.code);
+            if self.health == Health::Unknown && is_chosen {
                 self.is_left_out = true;
                 self.owners.clear();
                 self.state.clone_from(&fault.message);

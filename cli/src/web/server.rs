@@ -27,6 +27,9 @@ const HEADERS: [(HeaderName, &str); 4] = [
     (header::CACHE_CONTROL, "no-store"),
 ];
 
+const WITHOUT_KEY: &str = "This browser lacks the key, which changes with each start of ferrolb web. \
+    Open the URL that the command printed, including its key, once in this browser. Then this link works.\n";
+
 /// The handler of all requests.
 pub(super) struct Site {
     collector: Arc<Collector>,
@@ -72,17 +75,18 @@ impl Site {
         if parameter(request.uri().query().unwrap_or_default(), "key").is_some_and(|key| self.is_key(&key)) {
             let redirect =
                 with(text(StatusCode::SEE_OTHER, ""), header::LOCATION, &page.unwrap_or(&Page::Overview).to_string());
+            // With `Strict`, a link on another site would arrive without the cookie. No request changes anything.
             return Some(with(
                 redirect,
                 header::SET_COOKIE,
-                &format!("{name}{}; Path=/; HttpOnly; SameSite=Strict", self.key),
+                &format!("{name}{}; Path=/; HttpOnly; SameSite=Lax", self.key),
             ));
         }
 
         let cookies = String::from_utf8_lossy(request.headers().get(header::COOKIE).map_or(&[], HeaderValue::as_bytes));
         let has_key =
             cookies.split(';').filter_map(|cookie| cookie.trim().strip_prefix(&name)).any(|key| self.is_key(key));
-        (!has_key).then(|| text(StatusCode::FORBIDDEN, "Open the URL that `ferrolb web` printed, including its key.\n"))
+        (!has_key).then(|| text(StatusCode::FORBIDDEN, WITHOUT_KEY))
     }
 }
 

@@ -167,6 +167,26 @@ fn a_node_that_is_cut_off_three_times_calls_itself_flapping_and_no_other() {
 }
 
 #[test]
+fn a_node_that_is_cut_off_does_not_count_a_third_failure_of_another() {
+    for seed in 0..20 {
+        let mut sim = Sim::cluster(seed, 3);
+        for _ in 0..2 {
+            sim.crash(Node(0));
+            sim.run_for(secs(5));
+            sim.start_node(Node(0), 0);
+            sim.run_for(secs(1 + seed));
+        }
+        sim.split([2]);
+        sim.run_for(secs(10));
+        sim.heal();
+        sim.run_for(secs(15));
+        for node in sim.nodes() {
+            assert_eq!(sim.view(node).flapping, [].into(), "seed {seed}, {node:?}");
+        }
+    }
+}
+
+#[test]
 fn outages_of_the_whole_network_make_no_node_flapping() {
     for (seed, size) in (0..24).zip([2, 3, 4, 5].into_iter().cycle()) {
         let loses_carrier = seed % 8 < 4;

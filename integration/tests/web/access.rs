@@ -2,10 +2,9 @@
 
 use std::process::Command;
 
-use crate::browser::Browser;
+use crate::browser::{Browser, wait};
 use crate::fleet::Fleet;
 use crate::site::Site;
-use crate::wait;
 
 /// The response, with its headers.
 fn curl(arguments: &[&str]) -> String {
@@ -25,12 +24,15 @@ fn a_wrong_key_a_foreign_host_and_another_method_are_rejected() {
     let home = site.at("/");
     browser.open(&site.at("/?key=wrong"));
     browser.shows("body", "including its key");
-    browser.open(&site.url);
-    assert_eq!(browser.evaluate("location.href + document.cookie"), home, "the key is in neither");
+    for url in [&site.url, &home] {
+        browser.follow_from_elsewhere(url);
+        browser.shows("h1", "No faults.");
+        assert_eq!(browser.evaluate("location.href + document.cookie"), home, "the key is in neither");
+    }
 
     let redirect = curl(&[&site.url]);
     let (cookie, attributes) = header(&redirect, "set-cookie").split_once("; ").unwrap();
-    assert_eq!(attributes, "Path=/; HttpOnly; SameSite=Strict");
+    assert_eq!(attributes, "Path=/; HttpOnly; SameSite=Lax");
     for (arguments, status) in [
         (&[&*home][..], 403),
         (&["--cookie", &format!("{cookie}0"), &home], 403),

@@ -1,9 +1,12 @@
 //! Chromium, driven by the W3C WebDriver protocol.
 
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
+
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use ferrolb_lab::skip;
@@ -12,8 +15,8 @@ use nix::unistd::Pid;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::{DEADLINE, wait};
-
+/// More than any wait needs on a busy machine.
+const DEADLINE: Duration = Duration::from_secs(120);
 const AXE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../cli/node_modules/axe-core/axe.min.js");
 /// Chromium must not contact any other host.
 const FLAGS: [&str; 7] = [
@@ -31,21 +34,55 @@ pub(crate) const ENTER: &str = "\u{e007}";
 pub(crate) struct Browser {
     driver: Child,
     session: String,
+    /// The lab in whose switch the browser runs; `None`: it runs on this machine's loopback.
+    lab: Option<String>,
     _profile: TempDir,
+}
+
+/// Polls until `read` returns a text that `is_wanted` accepts.
+#[track_caller]
+#[expect(clippy::disallowed_methods, reason = "a browser is polled in real time")]
+pub(crate) fn wait(read: impl Fn() -> String, is_wanted: impl Fn(&str) -> bool) -> String {
+    let begin = Instant::now();
+    loop {
+        let text = read();
+        if is_wanted(&text) {
+            return text;
+        }
+        assert!(begin.elapsed() < DEADLINE, "still: {text}");
+        std::thread::sleep(ferrolb_lab::polling_interval(begin.elapsed()));
+    }
+}
+
+fn command(lab: Option<&str>, program: &str) -> Command {
+    let Some(lab) = lab else { return Command::new(program) };
+    let mut command = Command::new(ferrolb_lab::program().unwrap());
+    command.args(["--name", lab, "exec", "switch", "--", program]);
+    command
 }
 
 impl Browser {
     /// `None`, with the reason printed, where the machine lacks a part.
     pub(crate) fn start() -> Option<Self> {
+        Self::start_in(None)
+    }
+
+    /// With the name of a cluster's lab, the browser runs beside its kubectl.
+    pub(crate) fn start_in(lab: Option<&str>) -> Option<Self> {
         if !Path::new(AXE).exists() || Command::new("chromedriver").arg("--version").output().is_err() {
             skip("Chromium or axe-core is missing (lab/setup.sh browser; make node-modules)");
             return None;
         }
 
         let profile = tempfile::tempdir().unwrap();
-        let mut command = Command::new("chromedriver");
+        let mut command = command(lab, "chromedriver");
         command.arg("--port=0").env("TMPDIR", profile.path()).process_group(0).stdout(Stdio::piped());
-        let mut browser = Self { driver: command.spawn().unwrap(), session: String::new(), _profile: profile };
+        let mut browser = Self {
+            driver: command.spawn().unwrap(),
+            session: String::new(),
+            lab: lab.map(str::to_owned),
+            _profile: profile,
+        };
         let mut lines = BufReader::new(browser.driver.stdout.as_mut().unwrap()).lines().map(Result::unwrap);
         let started = lines.find(|line| line.contains("started successfully on port")).unwrap();
         let port = started.rsplit(' ').next().unwrap().trim_end_matches('.');
@@ -61,7 +98,7 @@ impl Browser {
     }
 
     fn try_post(&self, path: &str, body: &Value) -> Value {
-        let mut curl = Command::new("curl");
+        let mut curl = command(self.lab.as_deref(), "curl");
         curl.args(["--silent", "--noproxy", "*", "--max-time", "300", "--json", "@-"])
             .arg(format!("{}/{path}", self.session));
         let mut curl = curl.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
@@ -110,6 +147,12 @@ impl Browser {
         self.open(&wait(read, |url| !url.is_empty()));
     }
 
+    /// Clicks a link to a URL on another site.
+    pub(crate) fn follow_from_elsewhere(&self, url: &str) {
+        self.open(&format!("data:text/html,<a href='{url}'>link</a>"));
+        self.evaluate("document.links[0].click()");
+    }
+
     pub(crate) fn press(&self, keys: &str) {
         let strokes = keys.chars().flat_map(|key| ["keyDown", "keyUp"].map(|kind| json!({"type": kind, "value": key})));
         self.post(
@@ -126,9 +169,15 @@ impl Browser {
     /// Checks that nothing lies beside a screen of 390 pixels.
     #[track_caller]
     pub(crate) fn fits_a_phone(&self) {
+        self.fits(390);
+    }
+
+    /// Checks that nothing lies beside a screen of a width.
+    #[track_caller]
+    pub(crate) fn fits(&self, pixels: u32) {
         let size = self.evaluate("[innerWidth, innerHeight]");
         let (width, height) = serde_json::from_value(size).unwrap();
-        self.resize(390, 844);
+        self.resize(pixels, 844);
 
         let too_wide = "[...document.querySelectorAll('html, .scroll')].filter(it => it.scrollWidth > it.clientWidth)";
         assert_eq!(self.evaluate(&format!("{too_wide}.map(it => it.ariaLabel)")), json!([]));

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use ferrolb_lab::{Lab, Options, RouteMode, Router, missing_requirements, missing_routers, skip};
 use ferrolb_speaker::admin::Move;
 
-use crate::browser::Browser;
+use crate::browser::{Browser, ENTER, wait};
+use crate::is_soak;
 use crate::site::Site;
-use crate::{is_soak, wait};
 
 /// A Service `NAME` of the pool `POOL`, with an endpoint.
 const SERVICE: &str = "
@@ -102,6 +102,8 @@ fn after_a_crash_page_journal_event_histogram_and_bundle_have_the_same_gap() {
 
     let gap = format!("{gap:.2} s");
     browser.shows("#moves .gap", &gap);
+    browser.shows("#moves .name", "default/web");
+    browser.shows("h1", &format!("(crash), {gap}"));
     let ending = format!("(moved from {first}, which failed; {gap})");
     wait(|| format!("{:?}", lab.events().unwrap()), |events| events.contains(&ending));
     wait(|| format!("{:.2} s", sum_of_gaps(&lab, &others) - earlier_gaps), |sum| sum == gap);
@@ -144,6 +146,10 @@ fn a_session_has_its_routes_and_the_lines_of_a_dead_router_are_dashed() {
     let withheld = browser.shows("#not-advertised", "no BGPAdvertisement selects the pool");
     assert!(withheld.contains("10.10.52.0/32") && !withheld.contains("10.20.0.0"), "{withheld}");
     browser.audit("session");
+    browser.evaluate("document.querySelector('#filter [name=q]').focus()");
+    browser.press(&format!("api{ENTER}"));
+    browser.shows("#not-advertised", "None.");
+    browser.shows("#advertised", "default/api");
     browser.follow("#session a");
     browser.shows("#routes-to-pods", "10.244.2.0/24");
     browser.audit("node");
@@ -156,9 +162,35 @@ fn a_session_has_its_routes_and_the_lines_of_a_dead_router_are_dashed() {
         "[...document.querySelectorAll('.session path')].map(it => +(getComputedStyle(it).strokeDasharray != 'none'))";
     wait(|| browser.evaluate(dashed).to_string(), |lines| lines == "[1,1,1,0,0,0]");
     browser.audit("3-broken");
+    let rows = || browser.text("#summary li").lines().count();
+    wait(|| browser.text("h1 .badge"), |badge| badge.contains(&format!(" {} fault", rows())));
+    browser.follow("a[href$=faults]");
+    browser.shows("#sessiondown", "Remedy for sessionDown: Check that the peer runs");
 
     let withheld = lab.ferrolb("node-1", &["bgp", "routes", "--not-advertised", "tor-1"]).unwrap();
     assert!(withheld.contains("because the session is down") && withheld.contains("10.10.52.0/32"), "{withheld}");
+}
+
+#[test]
+fn the_headline_leads_to_an_address_that_no_node_announces_and_long_names_wrap() {
+    const NAME: &str = "envoy-gateway-system-envoy-default-eg-e41e7b31";
+    let Some((lab, _site, browser, _)) = watch(Options::default()) else { return };
+    let service = SERVICE.replace("NAME", NAME).replace("POOL", "default");
+    lab.apply("long.yaml", &service).unwrap();
+    browser.shows("#summary.up h1", "Both addresses are announced");
+    browser.fits(1280);
+
+    lab.apply("long.yaml", service.split("---").next().unwrap()).unwrap();
+    browser.shows("#summary.degraded h1", "No faults. 1 of 2 addresses is not announced");
+    browser.audit("unannounced");
+    browser.follow("h1 a");
+    assert_eq!(browser.shows("#addresses td.name", NAME), format!("default/{NAME}"));
+    let status = || lab.ferrolb("node-1", &["status"]).unwrap().lines().next().unwrap().to_owned();
+    wait(status, |headline| headline.ends_with(" 1 of 2 addresses is not announced."));
+
+    lab.apply("broken.yaml", "ipAddressPools: [{name: broken, addresses: [none]}]").unwrap();
+    browser.follow("a[href$=faults]");
+    browser.shows("#configuration code", "ferrolb validate");
 }
 
 #[test]

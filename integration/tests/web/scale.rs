@@ -4,10 +4,10 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::browser::{Browser, ENTER, TAB};
+use crate::browser::{Browser, ENTER, TAB, wait};
 use crate::fleet::Fleet;
+use crate::is_soak;
 use crate::site::Site;
-use crate::{is_soak, wait};
 
 const HEALTHY: &str = "No faults. All";
 const BROKEN: &str = "3 faults. 1 of";
@@ -24,6 +24,7 @@ fn twenty_nodes_fit_on_one_screen_and_two_hundred_are_a_matrix() {
 
         fleet.set_broken(true);
         browser.shows("h1", BROKEN);
+        browser.shows("h1", "sessions up, 2 unknown");
         browser.shows(router_down, "tor-2");
         browser.audit(&format!("{nodes}-broken"));
         let fits =
@@ -59,9 +60,20 @@ fn the_keyboard_suffices_updates_keep_focus_and_scrolling_and_a_dead_server_is_s
     browser.press(&format!("/198.18.0.4/31{ENTER}"));
     wait(|| browser.text("#addresses td:first-child"), |text| text == "198.18.0.4\n198.18.0.5");
 
+    // The second search replaces the first, and finds the sessions of a node, which is dead.
+    browser.press(&format!("/node-3{ENTER}"));
+    browser.shows("h1", "Search: node-3");
+    let sessions = browser.shows("#sessions tbody", "192.0.2.1:179");
+    assert!(sessions.contains("unknown, was Established") && !sessions.contains("Up"), "{sessions}");
+
     browser.open(&site.url);
     drop(site);
     browser.shows("#offline:not([hidden])", "ferrolb web does not answer");
+    browser.shows("title", "(stale)");
+
+    let late = Site::of("--socket", fleet.folder.path());
+    browser.open(&late.url);
+    browser.shows("h1", "2 of 4 sessions up, those of 1 more node unknown");
 }
 
 #[test]

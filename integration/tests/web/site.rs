@@ -1,5 +1,7 @@
 //! A running `ferrolb web`.
 
+#![expect(clippy::unwrap_used, reason = "a helper of tests may fail the test")]
+
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -24,7 +26,7 @@ impl Site {
         )
     }
 
-    fn start(command: &mut Command) -> Self {
+    pub(crate) fn start(command: &mut Command) -> Self {
         let mut site = Self { process: command.stdout(Stdio::piped()).spawn().unwrap(), url: String::new() };
         site.url = BufReader::new(site.process.stdout.take().unwrap()).lines().next().unwrap().unwrap();
         site

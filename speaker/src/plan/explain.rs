@@ -206,21 +206,36 @@ fn over_l2(
                     "it stays there until the node or its API server fails".to_owned()
                 }
                 (None, Strategy::Balanced) if avoids_moves(snapshot, explanation, eligibility, owner) => {
-                    "it stays there until the node fails, leaves or becomes ineligible".to_owned()
+                    "it moves if the node fails, leaves or becomes ineligible, or to a preferred node".to_owned()
                 }
                 (None, Strategy::Balanced) => {
-                    "it stays there until the node fails, leaves, is drained or impaired, or becomes ineligible"
-                        .to_owned()
+                    let balance = if snapshot.options.rebalance { "for balance" } else { "when a node joins" };
+                    format!(
+                        "it moves if the node fails, leaves, is drained or impaired, or becomes ineligible, and may move {balance}"
+                    )
                 }
                 (None, Strategy::Metallb) => "it stays there while no better ranked node is alive".to_owned(),
             };
-            format!("announced from {owner}; {until}")
+            format!("announced from {owner} ({}); {until}", choice(snapshot, eligibility, owner))
         }
         None if verdict.announce => format!("announced from here: {}", verdict.reason),
         Some(_) | None => {
             explanation.set_unannounced(verdict.reason.to_string());
             explanation.summary.clone()
         }
+    }
+}
+
+/// The reason why the owner has the address, and no other node.
+fn choice(snapshot: &Snapshot, eligibility: &Eligibility, owner: &NodeName) -> &'static str {
+    let own = eligibility.eligible.get(owner).map(|own| own.ranking());
+    let others = eligibility.eligible.iter().filter(|(node, _)| *node != owner);
+    match (own, others.map(|(_, other)| other.ranking()).min()) {
+        (None, _) => "its last owner",
+        (Some(_), None) => "the only eligible node",
+        (Some(own), Some(best)) if own < best => "the other nodes have a lower priority",
+        (Some(_), Some(_)) if snapshot.options.strategy == Strategy::Metallb => "first by MetalLB's hash",
+        (Some(_), Some(_)) => "first by load and hash when the address was free",
     }
 }
 

@@ -92,7 +92,9 @@ fn an_explanation_names_the_owner_and_the_reason_of_each_node() {
     world.view.members.remove(&name("node-c"));
     let explanation = explain(&world.snapshot("node-a"), &web()).unwrap();
     assert_eq!(explanation.owner.as_deref(), Some("node-b"));
-    assert!(explanation.summary.starts_with("announced from node-b;"), "{}", explanation.summary);
+    let summary = &explanation.summary;
+    assert!(summary.starts_with("announced from node-b (first by load and hash"), "{summary}");
+    assert!(summary.ends_with("and may move when a node joins"), "{summary}");
     assert_eq!(explanation.pool.as_deref(), Some("default"));
     assert_eq!(explanation.advertisements, ["all"]);
     let reasons: Vec<&str> = explanation.nodes.iter().map(|node| node.reason.as_str()).collect();

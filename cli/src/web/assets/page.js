@@ -11,6 +11,7 @@ let answered = Date.now();
 /** Start of the request that is open; 0: there is none. */
 let asked = 0;
 let failure = "";
+let title = document.title;
 
 /**
  * The identity of a node among its siblings. Nodes with the same key are matched in order.
@@ -90,7 +91,7 @@ async function refresh() {
     const next = new DOMParser().parseFromString(await response.text(), "text/html");
     if (document.hidden) return;
     const focused = document.activeElement;
-    document.title = next.title;
+    title = next.title;
     labelCells(next);
     update(document.body, next.body);
     // A row that has changed its place has lost the focus.
@@ -109,6 +110,7 @@ function showAge() {
   const seconds = Math.round((Date.now() - answered) / 1000);
   banner.hidden = !failure && !isLate;
   banner.textContent = banner.hidden ? "" : `This page is ${seconds} s old. ${failure || "ferrolb web does not answer."}`;
+  document.title = banner.hidden ? title : `(stale) ${title}`;
 }
 
 /** @returns {Promise<void>} */
@@ -131,6 +133,8 @@ document.addEventListener("visibilitychange", poll);
 document.addEventListener("keydown", (event) => {
   if (event.key === "/" && !(event.target instanceof HTMLInputElement)) {
     event.preventDefault();
-    document.getElementById("search")?.focus();
+    const search = document.querySelector("input");
+    search?.focus();
+    search?.select();
   }
 });

@@ -1,5 +1,6 @@
 //! The pages as HTML. `maud` escapes every value; nothing here is inserted unescaped.
 
+mod headline;
 mod matrix;
 mod moves;
 mod node;
@@ -52,7 +53,7 @@ pub(super) async fn render(collector: &Collector, page: &Page) -> Markup {
 }
 
 fn layout(page: &Page, model: &Model<'_>, source: &str, saved: Option<Timestamp>, content: &Markup) -> Markup {
-    let faults = model.faults.len();
+    let faults = model.fault_rows;
     let query = if let Page::Search(text) = page { text.as_str() } else { "" };
     html! {
         (DOCTYPE)

@@ -53,6 +53,15 @@ pub(super) fn service_link(name: &str) -> Markup {
     html! { a href=(Page::Service(name.to_owned())) { (name) } }
 }
 
+/// A text of the manual, in which backticks enclose code.
+pub(super) fn with_code(text: &str) -> Markup {
+    html! {
+        @for (index, part) in text.split('`').enumerate() {
+            @if index % 2 == 1 { code { (part) } } @else { (part) }
+        }
+    }
+}
+
 /// A box with a heading, whose content scrolls. Its identifier lets the script keep focus and scroll position.
 pub(super) fn panel(heading: &str, content: &Markup) -> Markup {
     html! {

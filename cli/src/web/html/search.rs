@@ -10,6 +10,9 @@ use super::parts::{badge, node_link, node_state, panel, table};
 use super::tables::{address_table, fault_panel, move_table, session_table};
 use crate::web::model::{Address, Model, Node, Session};
 
+/// The search that finds the addresses that no node announces.
+pub(super) const UNANNOUNCED: &str = "not announced";
+
 /// The text of a search field.
 pub(super) struct Query {
     text: String,
@@ -51,13 +54,17 @@ pub(super) fn results(model: &Model<'_>, text: &str) -> Markup {
             || query.matches_name(address.service)
             || address.owners.iter().any(|owner| query.matches_name(owner))
             || query.text == "bgp" && !address.advertisers.is_empty()
+            || query.text == UNANNOUNCED && model.unannounced.addresses.contains(&address.ip)
     };
     let is_node = |node: &&Node<'_>| {
         let mut members = node.overview.into_iter().flat_map(|overview| &overview.status.members);
         query.matches_name(node.name) || members.any(|member| query.matches_socket(&member.address))
     };
-    let is_session =
-        |session: &Session<'_>| query.matches_name(&session.peer.name) || query.matches_socket(&session.peer.remote);
+    let is_session = |session: &Session<'_>| {
+        query.matches_name(session.node)
+            || query.matches_name(&session.peer.name)
+            || query.matches_socket(&session.peer.remote)
+    };
 
     let nodes = table(&["Node", "State"], model.nodes.iter().filter(is_node), |node| {
         html! { tr { td { (node_link(node.name)) } td .text { (badge(node.health, &node_state(node))) } } }

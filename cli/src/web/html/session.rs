@@ -1,7 +1,11 @@
 //! One BGP session with its routes, and all sessions of one router.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
 use ferrolb_speaker::admin::{Bgp, BgpRoute, Direction, Request};
 use ferrolb_speaker::plan::WithheldRoute;
+use ipnet::IpNet;
 use maud::{Markup, html};
 
 use super::parts::{answered, badge, node_link, node_state, panel, properties, service_link, table};
@@ -46,6 +50,9 @@ pub(super) fn router(model: &Model<'_>, name: &str) -> Markup {
     html! {
         (fault_panel(model, &|each| each.fault.name_of("BGPPeer") == Some(name)))
         (panel("Sessions", &session_table(model, &|session| session.peer.name == name)))
+        @for node in model.nodes_without_answer() {
+            p { "The sessions of " (node_link(node.name)) " are unknown, because its speaker has not answered." }
+        }
     }
 }
 
@@ -58,16 +65,18 @@ pub(super) fn view(model: &Model<'_>, node: &str, peer: &str, filter: &str, deta
     };
 
     let query = Query::new(filter);
+    let services: BTreeSet<(IpAddr, &str)> =
+        model.addresses.iter().map(|address| (address.ip, address.service)).collect();
     html! {
         (panel("Session", &facts(model, &session)))
         form #filter action="/session" role="search" aria-label="Routes" {
             input type="hidden" name="node" value=(node);
             input type="hidden" name="peer" value=(peer);
-            input type="search" name="q" value=(filter) aria-label="Filter routes" placeholder="Filter routes by address or prefix";
+            input type="search" name="q" value=(filter) aria-label="Filter routes" placeholder="Filter routes by address, prefix or Service";
         }
-        (panel("Advertised", &answered(&details.advertised, |routes| route_table(routes, &query))))
+        (panel("Advertised", &answered(&details.advertised, |routes| route_table(routes, &services, &query))))
         (panel("Not advertised", &answered(&details.withheld, |routes| withheld_table(&session, routes, &query))))
-        (panel("Received", &answered(&details.received, |routes| route_table(routes, &query))))
+        (panel("Received from the peer", &answered(&details.received, |routes| route_table(routes, &services, &query))))
     }
 }
 
@@ -88,10 +97,27 @@ fn facts(model: &Model<'_>, session: &Session<'_>) -> Markup {
     html! { div .stale[health == Health::Unknown] { (properties(&facts)) } }
 }
 
-fn route_table(routes: &[BgpRoute], query: &Query) -> Markup {
-    let routes = routes.iter().filter(|route| route.prefix.parse().is_ok_and(|prefix| query.matches_prefix(prefix)));
-    table(&["Network", "Next hop", "MED", "LOCAL_PREF", "Path", "Communities", "Remarks"], routes, |route| {
-        html! { tr { @for cell in bgp::route_cells(route) { td .mono { (cell) } } } }
+/// `services` has each address with its Service.
+fn route_table(routes: &[BgpRoute], services: &BTreeSet<(IpAddr, &str)>, query: &Query) -> Markup {
+    let within = |prefix: IpNet| {
+        let from_first = services.range((prefix.network(), "")..);
+        from_first.take_while(move |(address, _)| prefix.contains(address)).map(|(_, service)| *service)
+    };
+    let routes = routes.iter().filter_map(|route| Some((route, route.prefix.parse().ok()?)));
+    let routes = routes
+        .filter(|(_, prefix)| query.matches_prefix(*prefix) || within(*prefix).any(|name| query.matches_name(name)));
+
+    let headings = ["Network", "Next hop", "MED", "LOCAL_PREF", "Path", "Communities", "Remarks", "Service"];
+    table(&headings, routes, |(route, prefix)| {
+        html! {
+            tr {
+                @for cell in bgp::route_cells(route) { td .mono { (cell) } }
+                td .name {
+                    @if let Some(first) = within(prefix).next() { (service_link(first)) }
+                    @if let more @ 1.. = within(prefix).skip(1).count() { " and " (more) " more" }
+                }
+            }
+        }
     })
 }
 
@@ -104,7 +130,7 @@ fn withheld_table(session: &Session<'_>, routes: &[WithheldRoute], query: &Query
         html! {
             tr {
                 td .mono { (route.prefix) }
-                td { @if let Some(service) = &route.service { (service_link(service)) } }
+                td .name { @if let Some(service) = &route.service { (service_link(service)) } }
                 td .text { (route.reason) }
             }
         }

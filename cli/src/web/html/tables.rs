@@ -3,7 +3,7 @@
 use ferrolb_speaker::admin::{Fault, Move};
 use maud::{Markup, html};
 
-use super::parts::{badge, clock, node_link, panel, service_link, table};
+use super::parts::{badge, clock, node_link, panel, service_link, table, with_code};
 use crate::fault_view::{by_cause, remedies, seen_on};
 use crate::faults::ClusterFault;
 use crate::moves::gap;
@@ -17,10 +17,10 @@ pub(super) fn address_table(model: &Model<'_>, keep: &dyn Fn(&Address<'_>) -> bo
         html! {
             tr .(address.health.class()) data-key={ (address.ip) " " (address.service) } {
                 td .mono { (address.ip) }
-                td { (service_link(address.service)) }
+                td .name { (service_link(address.service)) }
                 @let has_node = !address.owners.is_empty() || !address.advertisers.is_empty();
                 @if has_node {
-                    td .owner {
+                    td .owner .name {
                         @for owner in &address.owners { (node_link(owner)) " " }
                         @if !address.advertisers.is_empty() { (counted(address.advertisers.len(), "node", "nodes")) " (BGP)" }
                     }
@@ -34,15 +34,16 @@ pub(super) fn address_table(model: &Model<'_>, keep: &dyn Fn(&Address<'_>) -> bo
 }
 
 pub(super) fn move_table(model: &Model<'_>, keep: &dyn Fn(&Move) -> bool) -> Markup {
-    let headings = ["Time", "Address", "From", "To", "Cause", "Gap"];
+    let headings = ["Time", "Address", "Service", "From", "To", "Cause", "Gap"];
     table(&headings, model.moves.iter().filter(|moved| keep(moved)), |moved| {
         let page = Page::Move { node: moved.to.clone(), id: moved.id, address: moved.address };
         html! {
             tr data-key=(page) {
                 td { a href=(page) { (clock(moved.first_frame, model.time)) } }
                 td .mono { (moved.address) }
-                td { (node_link(&moved.from)) }
-                td { (node_link(&moved.to)) }
+                td .name { @for service in &moved.services { (service_link(service)) " " } }
+                td .name { (node_link(&moved.from)) }
+                td .name { (node_link(&moved.to)) }
                 td { (moved.cause.name()) }
                 td .gap .measured[moved.gap_seconds.is_some()] { (gap(moved)) }
             }
@@ -54,20 +55,26 @@ pub(super) fn session_table(model: &Model<'_>, keep: &dyn Fn(&Session<'_>) -> bo
     let mut sessions: Vec<Session<'_>> = model.sessions().filter(keep).collect();
     sessions.sort_by_key(|session| session.health);
 
-    let headings = ["Session", "State", "Up since", "Sent", "Received", "BFD", "Error"];
+    let headings =
+        ["Session", "Router's address", "State", "Up since", "Routes to router", "Routes from router", "BFD", "Error"];
     table(&headings, sessions, |session @ Session { node, peer, health }| {
         let page = Page::session(node, &peer.name);
         let since = peer.since.as_ref().filter(|_| peer.is_established()).and_then(|since| since.parse().ok());
         let error = peer.problem.as_ref().or(peer.last_error.as_ref()).filter(|_| !peer.is_established());
         html! {
             tr .(health.class()) data-key=(page) {
-                td { a href=(page) { (node) " – " (peer.name) } }
+                td .name { a href=(page) { (node) " – " (peer.name) } }
+                td .mono { (peer.remote) }
                 td { (badge(health, &session_state(&session))) }
-                td { @if let Some(since) = since { (clock(since, model.time)) } }
-                td { (peer.families.iter().map(|family| family.sent).sum::<usize>()) }
-                td { (peer.families.iter().map(|family| family.received).sum::<usize>()) }
-                td { @if let Some(bfd) = &peer.bfd { (bfd.state) } }
-                td .text { @if let Some(error) = error { (error) } }
+                @if health == Health::Unknown {
+                    td .text colspan="5" { "its speaker does not answer" }
+                } @else {
+                    td { @if let Some(since) = since { (clock(since, model.time)) } }
+                    td { (peer.families.iter().map(|family| family.sent).sum::<usize>()) }
+                    td { (peer.families.iter().map(|family| family.received).sum::<usize>()) }
+                    td { @if let Some(bfd) = &peer.bfd { (bfd.state) } }
+                    td .text { @if let Some(error) = error { (error) } }
+                }
             }
         }
     })
@@ -96,7 +103,7 @@ pub(super) fn remark_panel(model: &Model<'_>, keep: &dyn Fn(&ClusterFault) -> bo
         &["Remark", "Object", "Message"],
         by_cause(model.remarks.iter().filter(|each| keep(each))),
         |each| {
-            html! { tr { td { (each.fault.code) } td { (object_link(&each.fault)) } td .text { (each.fault.message) } } }
+            html! { tr { td { (each.fault.code) } td .name { (object_link(&each.fault)) } td .text { (each.fault.message) } } }
         },
     );
     html! { @if model.remarks.iter().any(keep) { (panel("Remarks", &rows)) } }
@@ -108,12 +115,12 @@ pub(super) fn fault_table(model: &Model<'_>, keep: &dyn Fn(&ClusterFault) -> boo
         html! {
             tr {
                 td { (badge(Health::Down, &each.fault.code.to_string())) }
-                td { (object_link(&each.fault)) }
+                td .name { (object_link(&each.fault)) }
                 td .text { (each.fault.message) (seen_on(&each.nodes)) }
             }
         }
     });
-    html! { (rows) @for line in remedies(&faults).lines() { p { (line) } } }
+    html! { (rows) @for line in remedies(&faults).lines() { p { (with_code(line)) } } }
 }
 
 /// The object of a fault, as a link if it has a page.

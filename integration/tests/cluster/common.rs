@@ -4,6 +4,7 @@
 
 use std::io::Write;
 use std::net::{IpAddr, SocketAddr};
+use std::ops::Deref;
 use std::path::PathBuf;
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -14,6 +15,8 @@ use ferrolb_lab::cluster::{Cluster, KindMode, Options, export_logs, missing_requ
 use ferrolb_lab::{Family, ProbeOptions, ProbeReport, Router, missing_routers, ordinary};
 use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
+
+use crate::inventory::Inventory;
 
 /// A pool of the lab's network in each family, in the legacy form.
 pub(crate) const VALUES: &str = "\
@@ -42,29 +45,33 @@ pub(crate) struct Stage {
     usual_values: OnceLock<String>,
 }
 
-/// The shared cluster with the chart installed, for this test alone until the guard is dropped; `None` where no cluster can run.
-pub(crate) fn stage() -> Option<MutexGuard<'static, Stage>> {
-    let stage = bare_stage()?;
-    stage.settle();
-    Some(stage)
+/// A cluster that tests use one after the other.
+#[derive(Debug)]
+struct Shared {
+    stage: Stage,
+    /// The objects that the first test found.
+    clean: Inventory,
+    last_test: String,
 }
 
-/// The shared cluster as the test before left it.
-pub(crate) fn bare_stage() -> Option<MutexGuard<'static, Stage>> {
-    static STAGE: OnceLock<Mutex<Stage>> = OnceLock::new();
+/// A shared cluster, for one test alone until this is dropped. If that test fails, the next one gets a new cluster.
+#[derive(Debug)]
+pub(crate) struct StageGuard(MutexGuard<'static, Option<Shared>>);
+
+/// The shared cluster, clean and with the chart installed; `None` where no cluster can run.
+pub(crate) fn stage() -> Option<StageGuard> {
+    static SHARED: Mutex<Option<Shared>> = Mutex::new(None);
     // Each test asks, so that each reports its own skip.
-    can_run().then(|| STAGE.get_or_init(|| Mutex::new(Stage::up(KindMode::Cluster))).lock())
+    can_run().then(|| StageGuard::new(&SHARED, KindMode::Cluster))
 }
 
 /// Like [`stage`], with speakers that make the routes between pods. On kind that is a second cluster, without the network plugin.
-pub(crate) fn stage_with_routes() -> Option<MutexGuard<'static, Stage>> {
-    static ON_KIND: OnceLock<Mutex<Stage>> = OnceLock::new();
+pub(crate) fn stage_with_routes() -> Option<StageGuard> {
+    static ON_KIND: Mutex<Option<Shared>> = Mutex::new(None);
     if kind().is_none() {
         return stage();
     }
-    let stage = can_run().then(|| ON_KIND.get_or_init(|| Mutex::new(Stage::up(KindMode::NoNetworkPlugin))).lock())?;
-    stage.settle();
-    Some(stage)
+    can_run().then(|| StageGuard::new(&ON_KIND, KindMode::NoNetworkPlugin))
 }
 
 /// Waits until no other test that loads the machine heavily runs: two of them starve each other's kubelets. Call it before [`stage`].
@@ -128,6 +135,64 @@ fn connect_pods(cluster: &Cluster, node: &str) {
     let write = "mkdir -p /etc/cni/net.d && cd /etc/cni/net.d && cat > new && mv new 10-pods.conflist";
     cluster.in_container(node, &["sh", "-c", write], &configuration.to_string()).unwrap();
 }
+
+// === impl Shared ===
+
+impl Shared {
+    /// Undoes what the last test has left; `None`: something remains.
+    fn cleaned(self) -> Option<Self> {
+        let Self { stage, clean, last_test } = &self;
+        println!("the last test on this cluster was {last_test}");
+        stage.heal();
+        let remains = if clean.delete_others(&stage.cluster) {
+            stage.settle();
+            clean.differences(&Inventory::read(&stage.cluster))
+        } else {
+            vec!["objects that cannot be deleted".to_owned()]
+        };
+
+        if !remains.is_empty() {
+            say(&format!("the cluster is replaced, because {last_test} has left: {}", remains.join("; ")));
+        }
+        remains.is_empty().then_some(self)
+    }
+}
+
+// === impl StageGuard ===
+
+impl StageGuard {
+    fn new(shared: &'static Mutex<Option<Shared>>, mode: KindMode) -> Self {
+        let mut guard = shared.lock();
+        let (stage, clean) = if let Some(Shared { stage, clean, .. }) = guard.take().and_then(Shared::cleaned) {
+            (stage, clean)
+        } else {
+            let stage = Stage::up(mode);
+            stage.settle();
+            let clean = Inventory::read(&stage.cluster);
+            (stage, clean)
+        };
+        *guard = Some(Shared { stage, clean, last_test: std::thread::current().name().unwrap_or_default().to_owned() });
+        Self(guard)
+    }
+}
+
+impl Deref for StageGuard {
+    type Target = Stage;
+
+    fn deref(&self) -> &Stage {
+        &self.0.as_ref().unwrap().stage
+    }
+}
+
+impl Drop for StageGuard {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            *self.0 = None;
+        }
+    }
+}
+
+// === impl Stage ===
 
 impl Stage {
     pub(crate) fn new(cluster: Cluster) -> Self {

@@ -1,9 +1,13 @@
 //! ferrolb on a real Kubernetes cluster: the chart installed by helm, the image in pods, kube-proxy's rules, and what
 //! happens there when nodes, cables, etcd and the API server go.
 //!
-//! One cluster serves all tests, one after the other; each finds it installed, whole, and with `web` beside the ordinary Services.
+//! One cluster serves most tests, one after the other; each finds it installed, whole, and with `web` beside the ordinary Services.
+//! Objects that a test has added are deleted. After a failure, or a change that remains, the next test gets a new cluster.
 
 mod bgp;
+#[path = "../web/browser.rs"]
+#[expect(dead_code, reason = "the tests of the page use the rest")]
+mod browser;
 mod calico;
 mod cautious;
 mod chaos;
@@ -25,6 +29,7 @@ mod ingress;
 mod installation;
 mod interruptions;
 mod invalid_values;
+mod inventory;
 mod kind;
 mod kube_proxy;
 mod kube_router;
@@ -47,6 +52,9 @@ mod quickstart;
 mod routes;
 mod scraping;
 mod security;
+#[path = "../web/site.rs"]
+#[expect(dead_code, reason = "the tests of the page use the rest")]
+mod site;
 mod stale_cni;
 #[path = "../manual/text.rs"]
 mod text;

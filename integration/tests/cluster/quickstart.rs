@@ -8,13 +8,14 @@ use crate::text::block;
 
 /// Prefix of the page's example addresses, and the lab's prefix that replaces it.
 const ADDRESSES: [&str; 2] = ["192.0.2.", "10.10.54."];
-const VALUES: [&str; 2] = ["/tmp/values.yaml", "/run/lab/cluster/values.yaml"];
+const VALUES: [&str; 2] = ["values.yaml", "/run/lab/cluster/values.yaml"];
 
 #[test]
 fn the_first_steps_lead_to_an_answer_from_the_network_of_the_nodes() {
     let Some(stage) = stage() else { return };
-    let steps =
-        block("docs/install.md", "make image").replace(ADDRESSES[0], ADDRESSES[1]).replace(VALUES[0], VALUES[1]);
+    // The README names the last step in the sentence after its block.
+    let steps = block("README.md", "make image") + "curl http://192.0.2.10\n";
+    let steps = steps.replace(ADDRESSES[0], ADDRESSES[1]).replace(VALUES[0], VALUES[1]);
     // Nodes of this cluster come with the image.
     let (_make_image, steps) = steps.split_once('\n').unwrap();
 

@@ -13,7 +13,7 @@ use ferrolb_lab::{Flow, Flows, Traffic};
 use serde_json::Value;
 
 use crate::cni::POD_NETWORK;
-use crate::common::{NAMESPACE, Stage, VALUES, WEB, bare_stage, heavy_load, is_soak, kind, minor_version, say};
+use crate::common::{NAMESPACE, Stage, VALUES, WEB, heavy_load, is_soak, kind, minor_version, say, stage};
 use crate::openshift::{self, Restrictions};
 use crate::pods::without_loss;
 use crate::{forgotten_values, routes};
@@ -107,10 +107,8 @@ fn an_upgrade_from_the_last_release_with_every_feature_keeps_every_address_and_c
         return ferrolb_lab::skip("the API server of kind has no mutating policies");
     }
     let _load = heavy_load();
-    let Some(stage) = &bare_stage() else { return };
-    if stage.heal() {
-        stage.cluster.uninstall().unwrap();
-    }
+    let Some(stage) = &stage() else { return };
+    stage.cluster.uninstall().unwrap();
 
     let has_pod_network = minor_version() >= 30;
     let pod_network = if has_pod_network { POD_NETWORK.replace("host-gw", "mesh") } else { String::new() };

@@ -446,7 +446,10 @@ impl Cluster {
     }
 
     /// The command that runs kubectl as administrator.
-    pub(crate) fn kubectl_command(&self, arguments: &[&str]) -> Result<Command, Error> {
+    ///
+    /// # Errors
+    /// The program `lab` is missing.
+    pub fn kubectl_command(&self, arguments: &[&str]) -> Result<Command, Error> {
         let line: Vec<&str> = self.kubectl.iter().map(String::as_str).chain(arguments.iter().copied()).collect();
         self.lab.command(SWITCH, &line)
     }

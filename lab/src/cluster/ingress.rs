@@ -7,7 +7,7 @@ use crate::error::{Error, system};
 use crate::missing::Missing;
 
 const MANIFESTS: &str = include_str!("../../traefik/traefik.yaml");
-const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/failures.md");
+const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/ingress.md");
 const TO_TRAEFIK: &str = r#"--patch={"spec": {"selector": {"app": null, "app.kubernetes.io/name": "traefik"}}}"#;
 const TO_WEB: &str = r#"--patch={"spec": {"selector": {"app": "web", "app.kubernetes.io/name": null}}}"#;
 

@@ -10,10 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ferrolb_lab::cluster::{Cluster, web};
-use parking_lot::MutexGuard;
 use serde_json::Value;
 
-use crate::common::{NAMESPACE, Stage, VALUES, stage};
+use crate::common::{NAMESPACE, Stage, StageGuard, VALUES, stage};
 
 const ROUTERS: [&str; 2] = ["tor-1", "tor-2"];
 /// The Service whose addresses go to the routers.
@@ -27,14 +26,12 @@ bgpAdvertisements:
 ";
 
 /// The shared cluster with its routers and without the Service; `None` where cluster or routers cannot run.
-fn routed() -> Option<MutexGuard<'static, Stage>> {
+fn routed() -> Option<StageGuard> {
     let stage = stage()?;
     if stage.cluster.lab().layout().routers().next().is_none() {
         ferrolb_lab::skip("BGP, without routers");
         return None;
     }
-    // Removes the objects of an earlier test that failed.
-    resources::clear(&stage);
     Some(stage)
 }
 

@@ -65,7 +65,7 @@ fn guard_routers(stage: &Stage, guarded: bool) {
 }
 
 /// Removes all objects of this module.
-pub(super) fn clear(stage: &Stage) {
+fn clear(stage: &Stage) {
     for kind in ["bgppeers", "bgpadvertisements", "bfdprofiles", "communities", "ipaddresspools"] {
         let all = ["delete", &format!("{kind}.metallb.io"), "--all", "--namespace", NAMESPACE];
         // The webhook knows a moment later that a profile is not used any more.

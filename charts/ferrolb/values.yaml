@@ -183,7 +183,7 @@ speaker:
   # Announce from nodes labelled node.kubernetes.io/exclude-from-external-load-balancers, too.
   ignoreExcludeLB: null
   bfd:
-    # Real-time priority for BFD (capability SYS_NICE), for intervals below 300 ms: see docs/bfd.md.
+    # Real-time priority for BFD, gossip and ARP (capability SYS_NICE), as for BFD intervals below 300 ms: see docs/bfd.md.
     realtime: false
   bgp:
     # Let speakers listen on port 179 (capability NET_BIND_SERVICE), for peers whose connectionMode is Passive or Both.
@@ -263,14 +263,14 @@ speaker:
   extraContainers: []
 
 nodeFailure:
-  # The connections that avoid a dead or sick node's pods: external, all or none. Unset: external, if the speaker has NET_ADMIN.
+  # The connections that avoid dead or unreachable pods: external, all or none. Unset: external, if the speaker has NET_ADMIN.
   avoidEndpoints: null
   # Reset these connections when their pod's node has been dead for this long. 0: never.
   # Unset: 10 for clients that send, and idle ones wait until Kubernetes has given the pod up.
   resetAfterSeconds: null
   # Await a silent node for this long where replacing it would end sessions, at most 5. With 0, a cordon moves such addresses too.
   moveAfterSeconds: 5
-  # Take the pods of a dead node out of service in about one second instead of 50 s. First read the risks in docs/failures.md.
+  # Take the pods of a dead node out of service in about one second instead of 50 s. First read the risks in docs/ingress.md.
   failEndpoints: false
   # Act only if at most this percentage of nodes is unavailable, including the failed node. One node is always allowed.
   maxUnavailable: 34

@@ -237,7 +237,7 @@ spec:
                 # ARP, NDP and the router advertisements of unnumbered BGP peers are spoken through raw sockets.
                 - NET_RAW
                 {{- if $values.bfd.realtime }}
-                # The thread of BFD is given real-time priority.
+                # The threads of BFD, gossip and ARP are given real-time priority.
                 - SYS_NICE
                 {{- end }}
                 {{- $avoids := has .Values.nodeFailure.avoidEndpoints (list "external" "all") }}

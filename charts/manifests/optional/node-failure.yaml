@@ -1,4 +1,4 @@
-# What is added to ../rbac.yaml where both programs run with --fail-endpoints: see docs/failures.md.
+# What is added to ../rbac.yaml where both programs run with --fail-endpoints: see docs/ingress.md.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -48,6 +48,7 @@ These rules apply to every file that ferrolb reads: manifests, values, key files
 - Files must be UTF-8, or UTF-16 with a byte order mark, with any line endings. For other encodings, the error names the line and the byte.
 - Copy-and-paste mistakes are rejected if they change the meaning, and the error suggests a correction. This covers tabs as indentation,
   typographic dashes and quotes, no-break spaces, Markdown fences, and leading zeros in IPv4 addresses.
+- YAML's aliases and merge keys (`<<`) work.
 - In a manifest directory, ferrolb reads `*.yaml`, `*.yml` and `*.json`. It reports similar names, such as `pool.yaml.txt`, as ignored.
 
 Input that exceeds one of these limits is rejected:

@@ -71,11 +71,11 @@ fn links_lead_to_files_and_headings_that_there_are() {
 
 #[test]
 fn the_guide_stays_within_its_budget_of_words() {
-    let guide = "bfd bgp cli concepts failures install l2 metallb migration network nodes operations security \
-                 services several-networks troubleshooting web";
+    let guide = "bfd bgp cli concepts failures ingress install l2 metallb migration network nodes operations \
+                 security services several-networks troubleshooting web";
     let pages = guide.split(' ').map(|page| text::read(&format!("docs/{page}.md")));
     let words: usize = pages.map(|page| page.split_whitespace().count()).sum();
-    assert!(words <= 26_500, "{words} words: remove repetition, or move mechanism to the module's comment");
+    assert!(words <= 25_000, "{words} words: remove repetition, or move mechanism to the module's comment");
 }
 
 #[test]

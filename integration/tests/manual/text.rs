@@ -7,7 +7,7 @@ use std::path::Path;
 
 /// The blocks that a test runs, by page and beginning.
 pub(crate) const RUN: [(&str, &str); 22] = [
-    // manual/commands.rs
+    // manual/commands.rs, and the first also cluster/quickstart.rs
     ("README.md", "make image"),
     ("docs/install.md", "kubectl label namespace"),
     ("docs/install.md", "kubectl -n kube-system"),
@@ -16,7 +16,7 @@ pub(crate) const RUN: [(&str, &str); 22] = [
     ("docs/routes.md", "cat > imagined.yaml"),
     ("docs/routes.md", "kubectl label node"),
     // cluster/
-    ("docs/install.md", "make image"),
+    ("docs/ingress.md", "kubectl patch deployment traefik"),
     ("docs/install.md", "kubectl -n ferrolb-system get"),
     ("docs/install.md", "helm upgrade"),
     ("docs/install.md", "kubectl create namespace"),

@@ -90,7 +90,8 @@ fault_codes! {
     /// A Node is down, or has no speaker although it should have one.
     Remedy:
     /// Start the node or [its speaker](troubleshooting.md#speakers-do-not-start). If both run, check the gossip port and key.
-    /// If the node is gone for good, [remove it](nodes.md#remove-a-node).
+    /// If the node is gone for good, [remove it](nodes.md#remove-a-node). If MetalLB still serves it,
+    /// [finish the migration](migration.md#step-by-step) or roll it back.
     NoSpeaker: Fault, 30;
     /// A Service cannot answer, because all its pods are on nodes that are down.
     Remedy:
@@ -113,7 +114,7 @@ fault_codes! {
     Remedy:
     /// Raise the MTU of the switch ports, or lower that of the interface. `ping -M do -s SIZE` on the node shows what passes.
     MtuMismatch: Fault, 3, First(NodeFault);
-    /// A [dry run](failures.md#dry-runs) shows that a node's kube-proxy or firewall would not serve a client, or the node
+    /// A [test packet](failures.md#test-packets) shows that a node's kube-proxy or firewall would not serve a client, or the node
     /// [lacks routes](failures.md#a-node-cannot-serve) that others have.
     Remedy:
     /// Restart the node's kube-proxy if the packet is not translated or goes to no ready endpoint. If routes are missing,
@@ -159,7 +160,7 @@ fault_codes! {
     Remedy:
     /// Correct the field that the message names, or create the missing object. `ferrolb validate` checks the manifests.
     Configuration: Fault, 0;
-    /// A speaker cannot write a status object or its [NodeHealthReport](failures.md#marking-pods-as-not-ready).
+    /// A speaker cannot write a status object or its [NodeHealthReport](ingress.md#marking-pods-as-not-ready).
     Remedy:
     /// Read the API server's error in the message. Apply this release's CRDs and roles if one is missing.
     WriteFailed: Fault, 0;
@@ -180,7 +181,8 @@ fault_codes! {
     NoDaemon: Fault, 30, Each(NodeFault);
     /// A BGP session with a router or another node is down.
     Remedy:
-    /// Look up the error among the [causes](troubleshooting.md#a-bgp-session-is-not-up).
+    /// Check that the peer runs, and that the node reaches its BGP port. The peer must know the node's address, and both sides need the
+    /// same AS numbers and password. The manual has [the cause of each error](troubleshooting.md#a-bgp-session-is-not-up).
     SessionDown: Fault, 30;
     /// A session still has its former password, so it would not come up again.
     Remedy:
@@ -268,12 +270,12 @@ fault_codes! {
     /// Load the missing [module](kernels.md). For the tunnel, choose a free UDP port, and allow it and fragments between the
     /// nodes.
     ConnectionsNotKept: Fault, 3, Each(NodeFault);
-    /// `nodeFailure.avoidEndpoints` is set, and a node [cannot avoid dead endpoints](failures.md#where-dead-pods-stay-in-use).
+    /// `nodeFailure.avoidEndpoints` is set, and a node [cannot avoid dead endpoints](limits.md).
     Remedy:
     /// Load the module, open the firewall or add the route that the message names. With IPVS or eBPF, unset the value and use
     /// `nodeFailure.failEndpoints`.
     EndpointsNotAvoided: Fault, 10, Each(NodeFault);
-    /// With `failEndpoints`: a node answers no probe, so its crash would [not be reported](failures.md#marking-pods-as-not-ready).
+    /// With `failEndpoints`: a node answers no probe, so its crash would [not be reported](ingress.md#marking-pods-as-not-ready).
     Remedy:
     /// Allow ICMP echo or TCP port 10250 between the nodes.
     Unverifiable: Fault, 30, Each(NodeFault);
@@ -322,26 +324,26 @@ fault_codes! {
     BgpPoolInSubnet: Remark, 3;
     /// The network or the data plane of a node is one where [a move resets connections](failures.md#when-a-move-resets-connections).
     Remedy:
-    /// Apply the remedy of that case. If it has none, drain nodes and update speakers when clients can reconnect.
+    /// Apply the [remedy of that case](limits.md). If it has none, drain nodes and update speakers when clients can reconnect.
     ConnectionsLimited: Remark, 10;
-    /// New connections [avoid the endpoints](failures.md#a-node-crashes) of a node that does not answer, whose speaker has not returned
-    /// since, or that is [sick or without a route](failures.md#sick-nodes).
+    /// New connections [avoid the endpoints](failures.md#a-node-crashes) of a node. The node does not answer, its speaker has not returned
+    /// since, or its pods are [out of reach](failures.md#a-node-cannot-serve).
     Remedy:
     /// Bring the node and its speaker back, or mend its fault. The remark ends by itself.
     EndpointsAvoided: Remark, 0;
-    /// `nodeFailure.avoidEndpoints` is unset, and a node [cannot avoid dead endpoints](failures.md#where-dead-pods-stay-in-use).
-    /// Also reported if too many nodes are [sick](failures.md#sick-nodes).
+    /// `nodeFailure.avoidEndpoints` is unset, and a node [cannot avoid dead endpoints](failures.md#a-node-crashes).
+    /// Also reported if the pods of too many nodes are out of reach.
     Remedy:
-    /// Apply the remedy of that case, or use `nodeFailure.failEndpoints`.
+    /// Apply the [remedy of that case](limits.md), or use `nodeFailure.failEndpoints`.
     AvoidanceLimited: Remark, 10;
-    /// A node [makes no dry runs](failures.md#what-works-with-which-data-plane), or a firewall drops them that
-    /// [is not judged](failures.md#dry-runs). Also reported if the [probe through the pod network](failures.md#a-node-cannot-serve) was
-    /// never answered, or is filtered.
+    /// A node [sends no test packets](failures.md#what-works-with-which-data-plane), or its firewall drops them and
+    /// [may do so on purpose](failures.md#test-packets). Also reported if the
+    /// [probe through the pod network](failures.md#a-node-cannot-serve) was never answered, or is filtered.
     Remedy:
-    /// Grant `NET_ADMIN`, or admit the [dry run's packets](security.md#dry-runs) in the firewall. With IPVS or eBPF, monitor the
+    /// Grant `NET_ADMIN`, or admit the [test packets](security.md#test-packets) in the firewall. With IPVS or eBPF, monitor the
     /// Services from outside.
     ChecksLimited: Remark, 10;
-    /// A node's kube-proxy fails a [dry run](failures.md#dry-runs) after an outage of the API server.
+    /// A node's kube-proxy does not serve a [test packet](failures.md#test-packets) after an outage of the API server.
     Remedy:
     /// Wait. 90 s after the outage, this becomes `dryRunFailed`.
     ProxyCatchingUp: Remark, 0;

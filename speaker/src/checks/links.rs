@@ -1,5 +1,9 @@
 //! The check of the links that this node depends on. `ferrolb_l2` sends ARP or NDP requests to *witnesses*: the link's gateway and a few
 //! other nodes. This module chooses them, and turns the [`LinkHealth`] of all links into passes and failures.
+//!
+//! The links share the node's rate of requests. So each further link delays a result by up to 2 s, and a second speaker on the node, for
+//! the API server's address, doubles the time. All nodes share the gateway's rate, so finding a silent gateway takes about 0.7 s for each
+//! node on the link.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

@@ -53,8 +53,7 @@ pub(super) fn check(node: &Node, state: &AvoidanceState, faults: &mut Vec<Fault>
             sick.extend(report.sick_nodes.keys().chain(report.unrouted_pods.values().flat_map(BTreeMap::keys)));
         }
         for name in sick.into_iter().filter(|name| !outages.contains_key(*name)) {
-            let message =
-                "its endpoints are not avoided, since more than a third of the nodes are sick, dead or without a route";
+            let message = "its endpoints are not avoided, since more than a third of the nodes are impaired, dead or without a route";
             faults.push(Fault::new(FaultCode::AvoidanceLimited, "Node", name, message));
         }
         let lost = node.checks().report.iter().flat_map(|report| &report.lost_at_routers);

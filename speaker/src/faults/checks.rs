@@ -171,10 +171,10 @@ fn of_report(node: &Node, report: &CheckReport, faults: &mut Vec<Fault>) {
     match &report.obstacle {
         // A plain host needs no kube-proxy.
         Some(Obstacle::UnknownDataPlane) if lacks_proxy || !snapshot.cluster.authoritative => {}
-        Some(obstacle) => add(FaultCode::ChecksLimited, format!("it makes no dry runs: {obstacle}")),
+        Some(obstacle) => add(FaultCode::ChecksLimited, format!("it sends no test packets: {obstacle}")),
         None if report.is_refused => {
             let hint = "if clients are served, it admits them by source or interface";
-            add(FaultCode::ChecksLimited, format!("its firewall drops dry runs, and is not judged; {hint}"));
+            add(FaultCode::ChecksLimited, format!("its firewall drops test packets, and is not judged; {hint}"));
         }
         None => {}
     }

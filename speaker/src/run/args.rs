@@ -117,8 +117,8 @@ pub struct SpeakerArgs {
     #[arg(long, env = "FERROLB_REBALANCE", num_args = 0..=1, require_equals = true, default_value_t = false,
           default_missing_value = "true")]
     pub rebalance: bool,
-    /// What follows when the node's link, its dry runs or its access to the API server fail: move (addresses leave the node), report (only a
-    /// fault) or off (no checks).
+    /// What follows when the node's link, its test packets or its access to the API server fail: move (addresses leave the node), report
+    /// (only a fault) or off (no checks).
     #[arg(long, env = "FERROLB_CHECKS", value_name = "MODE", value_enum, default_value_t, hide_possible_values = true)]
     pub checks: CheckMode,
     /// The connections that avoid the endpoints of a dead node: external (from outside to the addresses of load balancers), all (also of

@@ -50,7 +50,7 @@ impl DryRunner {
         }
 
         let tables = families.iter().map(|&family| (family, table(family, &pair.input, detail))).collect();
-        self.write(tables).await.map_err(failed("write the table for dry runs"))?;
+        self.write(tables).await.map_err(failed("write the table for test packets"))?;
         add_routes(pair, families);
 
         let socket = match self.open.take() {

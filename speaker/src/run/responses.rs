@@ -149,7 +149,7 @@ impl Speaker {
         let runs = self.node.checks().report.iter().flat_map(|report| &report.failed_runs);
         for run in runs.filter(|run| run.service == *key && !self.node.snapshot().passes_somewhere(run.check())) {
             if self.node.confirmed_failures().any(|found| found.check() == run.check()) {
-                explanation.warnings.push(format!("a dry run passes on no node: {run}"));
+                explanation.warnings.push(format!("a test packet passes on no node: {run}"));
             }
         }
     }

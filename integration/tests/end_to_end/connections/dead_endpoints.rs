@@ -314,7 +314,7 @@ fn clients_behind_a_tunnel_to_a_router_avoid_a_dead_pod_and_nothing_is_claimed_b
 
     let listen = format!("'{}' backend --listen 127.0.0.1:10249 --answer kube-proxy", binary("lab").display());
     shell(lab, &owner, &format!("{listen} >/dev/null 2>&1 & ip link add cilium_host type bridge"));
-    for limit in ["a dead node's endpoints", "can reset connections", "makes no dry runs"] {
+    for limit in ["a dead node's endpoints", "can reset connections", "sends no test packets"] {
         scene.says(&owner, &["status"], &format!("{limit}: an eBPF data plane may serve"));
     }
     assert!(!lab.ferrolb(&owner, &["status"]).unwrap().contains("connections avoid"));

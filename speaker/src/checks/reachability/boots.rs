@@ -1,4 +1,7 @@
 //! The nodes that have just booted. Each speaker publishes the boot ID of its machine, so a new ID is a boot.
+//!
+//! After a boot, a node's pods are used again `BOOT_GRACE` after its speaker is back. If no speaker starts, they are used a minute after
+//! the node has returned. The pods of a node that has not booted are used as soon as its speaker is heard.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -364,6 +364,9 @@ impl<'a> Address<'a> {
             let is_chosen = [FaultCode::NoEndpoints, FaultCode::AnnouncedElsewhere].contains(&fault.code);
             if self.health == Health::Unknown && is_chosen {
                 self.is_left_out = true;
+                if fault.code == FaultCode::NoEndpoints {
+                    self.health = Health::Degraded;
+                }
                 self.owners.clear();
                 self.state.clone_from(&fault.message);
             } else if self.health == Health::Down && fault.code == FaultCode::NoEndpoints {

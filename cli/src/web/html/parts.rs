@@ -50,7 +50,7 @@ pub(super) fn node_link(name: &str) -> Markup {
 }
 
 pub(super) fn service_link(name: &str) -> Markup {
-    html! { a href=(Page::Service(name.to_owned())) { (name) } }
+    html! { a href=(Page::Service(name.to_owned())) { @for part in name.split_inclusive('/') { (part) wbr; } } }
 }
 
 /// A text of the manual, in which backticks enclose code.

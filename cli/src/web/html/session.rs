@@ -85,7 +85,7 @@ fn facts(model: &Model<'_>, session: &Session<'_>) -> Markup {
     // The state of a session that is down changes with each attempt to connect.
     let since = peer.since.as_ref().filter(|_| peer.is_established()).map_or_default(|since| format!(" since {since}"));
     let state = model.node(node).map_or_default(node_state);
-    let more = bgp::properties(peer);
+    let more = if health == Health::Unknown { Vec::new() } else { bgp::properties(peer) };
 
     let mut facts = vec![
         ("state", html! { (badge(health, &session_state(session))) (since) }),

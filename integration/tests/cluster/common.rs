@@ -140,6 +140,7 @@ fn connect_pods(cluster: &Cluster, node: &str) {
 
 impl Shared {
     /// Undoes what the last test has left; `None`: something remains.
+    #[expect(clippy::print_stdout, reason = "the harness shows it if the test fails")]
     fn cleaned(self) -> Option<Self> {
         let Self { stage, clean, last_test } = &self;
         println!("the last test on this cluster was {last_test}");

@@ -1,5 +1,7 @@
 //! The objects of a cluster, to find what a test has left behind.
 
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use ferrolb_lab::cluster::Cluster;

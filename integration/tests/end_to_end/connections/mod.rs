@@ -44,6 +44,12 @@ impl Scene {
 
         let scene = Self { flows: lab.flows().unwrap(), lab, vip, targets };
         scene.rings_are_whole();
+        // The first owner's kube-proxy may be late. The address then moves, and that must be over before a test places its pods.
+        for node in nodes(&scene.lab) {
+            let translates =
+                |lab: &Lab| ferrolb(lab, &node, &["status"]).ok().filter(|it| !it.contains("dryRunFailed"));
+            scene.lab.wait_for("no test packet fails", translates).unwrap();
+        }
         for node in nodes(&scene.lab).iter().filter(|_| scene.lab.layout().firewall().is_some()) {
             scene.says(node, &["l2"], "fd00:10:30::1");
         }

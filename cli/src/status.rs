@@ -89,7 +89,7 @@ fn view(
         first = if faults.is_empty() {
             format!("{} {sentence}\n", first.trim_end())
         } else {
-            format!("{sentence}\n\n{first}")
+            format!("{sentence}\n{first}")
         };
     }
 

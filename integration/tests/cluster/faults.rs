@@ -73,8 +73,8 @@ pub(crate) fn status_has_none(stage: &Stage) {
     let mut last = String::new();
     let healthy = stage.cluster.wait_for("status has no fault", |_| {
         last = printed(stage, &["status"]);
-        // The first line is the head of the table, or says that there is no fault.
-        let mut faults = last.lines().take_while(|line| !line.is_empty()).skip(1);
+        let paragraph = last.lines().take_while(|line| !line.is_empty());
+        let mut faults = paragraph.skip_while(|line| !line.starts_with("FAULT")).skip(1);
         (last.contains("ANNOUNCED BY") && faults.all(|row| row.contains("declared down repeatedly"))).then_some(())
     });
     assert!(healthy.is_ok(), "{last}");

@@ -83,6 +83,7 @@ fn states_since(cluster: &Cluster, list: &Value) -> Vec<Value> {
     cluster.kubectl(&["annotate", "--overwrite", "service", "web", &format!("history={mark}")]).unwrap();
     let history = |_: &_| cluster.kubectl(&["get", "--raw", &watch]).ok().filter(|events| events.contains(&mark));
     let events = cluster.wait_for("the API server replays the changes of Services", history).unwrap();
+    cluster.kubectl(&["annotate", "service", "web", "history-"]).unwrap();
 
     events.lines().map(|event| serde_json::from_str::<Value>(event).unwrap()["object"].take()).collect()
 }

@@ -1,6 +1,6 @@
 //! `ferrolb web` in Chromium. The limits on times hold on an idle machine, so only `FERROLB_SOAK=1` enforces them.
 
-#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a helper of tests may fail the test")]
+#![expect(clippy::unwrap_used, reason = "a helper of tests may fail the test")]
 #![expect(clippy::disallowed_methods, reason = "the page is timed in real time")]
 
 mod access;

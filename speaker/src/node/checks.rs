@@ -79,6 +79,17 @@ impl Node {
         services
     }
 
+    /// Logs the new Services that this node is about to announce although its kube-proxy may not serve them.
+    pub(super) fn log_expired_waits(&self, now: Time) {
+        let expired = self.timers.as_ref().map_or_default(|timers| timers.new_services.expired(now));
+        if expired.is_empty() {
+            return;
+        }
+        for service in self.awaited_services().intersection(&expired) {
+            tracing::info!(%service, "no test packet has shown that kube-proxy serves the new Service; it is no longer awaited");
+        }
+    }
+
     /// The links that this node depends on.
     pub(crate) fn uplinks(&self) -> Vec<Uplink<'_>> {
         let links = self.links.all();

@@ -355,6 +355,7 @@ impl Node {
         }
         match self.phase {
             Phase::Working => {
+                self.log_expired_waits(now);
                 self.timers.get_or_insert_with(|| Timers::new(now)).expire(now);
                 self.decide(now);
                 if self.reports.next_deadline().is_some_and(|at| at <= now) {

@@ -56,6 +56,11 @@ impl NewServices {
         self.0.retain(|key, until| until.is_none() || !services.contains(key));
     }
 
+    /// The Services whose wait has run out.
+    pub(super) fn expired(&self, now: Time) -> BTreeSet<ObjectKey> {
+        self.0.iter().filter(|(_, until)| until.is_some_and(|until| until <= now)).map(|(key, _)| key.clone()).collect()
+    }
+
     pub(super) fn expire(&mut self, now: Time) {
         self.0.retain(|_, until| until.is_none_or(|until| now < until));
     }

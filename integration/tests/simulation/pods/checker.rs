@@ -353,9 +353,11 @@ fn possible_sessions(simulation: &Simulation) -> BTreeSet<(Node, Node)> {
     sessions
 }
 
-/// Whether a node has just booted, and a peer may still hold on to the session from before.
+/// Whether a peer still holds on to the session from before a node's boot, and that node cannot replace it: the session is too young, or
+/// the peer's port is closed.
 fn awaits_replacement(simulation: &Simulation, booted: Node, peer: Node) -> bool {
-    simulation.machines[&booted].uptime(simulation.now()) < OLD_SESSION && simulation.tcp.is_half_open(peer, booted)
+    let is_young = simulation.machines[&booted].uptime(simulation.now()) < OLD_SESSION;
+    (is_young || !simulation.connects(booted, peer, PORT)) && simulation.tcp.is_half_open(peer, booted)
 }
 
 /// Whether BGP can carry the routes of one node to another: directly, or through a reflector.

@@ -16,7 +16,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 
 use crate::bgp::all_sessions;
-use crate::common::{NAMESPACE, Stage, VALUES, can_run, say, stage};
+use crate::common::{NAMESPACE, Stage, VALUES, can_run, heavy_load, say, stage};
 use crate::failover::failures;
 
 const ZONE: &str = "topology.kubernetes.io/zone";
@@ -135,9 +135,10 @@ fn the_choices_are_those_of_the_rules_of_nftables() {
     }
 }
 
-/// On a busy machine, kube-proxy may exceed the speaker's limit of 2 s. Only that excuses a failure, and only for a few Services.
+/// This needs a kube-proxy that writes its rules within the speaker's limit of 2 s, so it does not run in CI or beside a heavy test.
 #[test]
 fn each_of_a_hundred_new_services_answers_its_first_connection() {
+    let _load = heavy_load();
     let Some(stage) = stage() else { return };
     let stage = &*stage;
     let first_answer = |number: usize| {
@@ -164,9 +165,7 @@ fn each_of_a_hundred_new_services_answers_its_first_connection() {
 
     assert_eq!(answers.len(), 100);
     answers.retain(|(answer, _)| !answer.contains("/web-"));
-    say(&format!("{} first connections fail, and {} waits have expired", answers.len(), expired.len()));
-    let is_excused = |name: &str| expired.iter().any(|line| line.contains(&format!("\"default/{name}\"")));
-    assert!(answers.len() <= 10 && answers.iter().all(|(_, name)| is_excused(name)), "{answers:#?}\n{expired:#?}");
+    assert!(answers.is_empty(), "{} first connections fail: {answers:#?}\nexpired waits: {expired:#?}", answers.len());
 }
 
 /// Gives the Service `zoned` a pod on `near`, in a zone with `client_side`, and one on the third node in another zone.

@@ -49,7 +49,8 @@ fn after_a_crash_commands_name_the_node_and_do_not_wait_for_it() {
             let began = Instant::now();
             let text = printed(&stage, &[command, &["--timeout=10m"]].concat());
             say(&format!("{command:?} took {:?}", began.elapsed()));
-            let is_first = text.lines().take(3).any(|line| line.contains(lead));
+            let below_headline = text.lines().skip_while(|line| line.ends_with(" not announced."));
+            let is_first = below_headline.take(2).any(|line| line.contains(lead));
             (is_first && text.contains(&outage) && text.contains(&down)).then_some(())
         };
         assert!(stage.cluster.wait_for(lead, leads).is_ok(), "{}", printed(&stage, command));

@@ -354,10 +354,11 @@ fn possible_sessions(simulation: &Simulation) -> BTreeSet<(Node, Node)> {
 }
 
 /// Whether a peer still holds on to the session from before a node's boot, and that node cannot replace it: the session is too young, or
-/// the peer's port is closed.
+/// the peer is BIRD, which learns of no boot, and its port is closed.
 fn awaits_replacement(simulation: &Simulation, booted: Node, peer: Node) -> bool {
     let is_young = simulation.machines[&booted].uptime(simulation.now()) < OLD_SESSION;
-    (is_young || !simulation.connects(booted, peer, PORT)) && simulation.tcp.is_half_open(peer, booted)
+    let is_closed_bird = runs_bird(simulation, peer) && !simulation.connects(booted, peer, PORT);
+    (is_young || is_closed_bird) && simulation.tcp.is_half_open(peer, booted)
 }
 
 /// Whether BGP can carry the routes of one node to another: directly, or through a reflector.

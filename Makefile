@@ -99,8 +99,10 @@ check: ## Run quick checks (under two minutes): fmt, clippy, the unit tests of t
 	$(CARGO) clippy $(LINTS) --quiet --locked --workspace --all-targets -- -D warnings
 	$(if $(CRATES),$(CARGO) test --quiet --locked --lib $(CRATES:%=-p ferrolb-%) -p ferrolb-integration,@echo "no crate was changed: no unit tests")
 
+SIMULATED = bgp gossip integration speaker
 simulation: ## Simulate random faults in virtual time: 1,000 runs each of election, rings and BGP sessions (SEEDS), 200 of routes to pods (POD_SEEDS), 2,000 twins (TWIN_SEEDS)
-	TEST_TIME_LIMIT=14400 SEEDS=$${SEEDS:-1000} TWIN_SEEDS=$${TWIN_SEEDS:-2000} $(RUN) --test simulation --test rings --test session -- --show-output
+	TEST_TIME_LIMIT=14400 SEEDS=$${SEEDS:-1000} TWIN_SEEDS=$${TWIN_SEEDS:-2000} $(CARGO) test --profile simulation --locked --no-fail-fast \
+	  $(SIMULATED:%=-p ferrolb-%) --test simulation --test rings --test session -- --show-output
 
 # Each run of a long tier draws one seed for all its parts, and prints it.
 export NEW_SEED := $(or $(PROPTEST_RNG_SEED),$(NEW_SEED),$(shell echo $$((RANDOM << 15 | RANDOM))))

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ferrolb_speaker::admin::{FaultCode, Move};
 use ferrolb_speaker::node::MoveCause;
 use jiff::SignedDuration;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::parts::clock;
 use super::search;
@@ -30,7 +30,7 @@ pub(super) fn health(model: &Model<'_>) -> Health {
     }
 }
 
-pub(super) fn summary(model: &Model<'_>) -> Markup {
+pub(super) fn summary(model: &Model<'_>) -> Html {
     if !model.has_ready_speaker() {
         return html! { "No ready speaker answers." };
     }

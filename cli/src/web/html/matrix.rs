@@ -1,6 +1,6 @@
 //! The topology of a large cluster as a matrix: a column for each node, a row for each router.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::parts::node_state;
 use super::tables::session_state;
@@ -10,14 +10,14 @@ use crate::web::page::Page;
 /// Number of nodes in one block of the matrix.
 const COLUMNS: usize = 40;
 
-pub(super) fn grid(model: &Model<'_>) -> Markup {
+pub(super) fn grid(model: &Model<'_>) -> Html {
     html! {
         @for nodes in model.nodes.chunks(COLUMNS) { (block(model, nodes)) }
         p .note { "✓ up, ✕ down, ▲ has a fault, ? no answer. An empty cell means that no session is configured." }
     }
 }
 
-fn block(model: &Model<'_>, nodes: &[Node<'_>]) -> Markup {
+fn block(model: &Model<'_>, nodes: &[Node<'_>]) -> Html {
     html! {
         table .matrix {
             tr {
@@ -53,6 +53,6 @@ fn block(model: &Model<'_>, nodes: &[Node<'_>]) -> Markup {
 }
 
 /// The keyboard reaches the same pages through the headings.
-fn cell(health: Health, page: &Page, title: &str) -> Markup {
+fn cell(health: Health, page: &Page, title: &str) -> Html {
     html! { td .(health.class()) { a href=(page) title=(title) tabindex="-1" { (health.symbol()) } } }
 }

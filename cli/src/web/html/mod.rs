@@ -13,7 +13,7 @@ mod tables;
 mod topology;
 
 use jiff::Timestamp;
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 
 use super::collector::Collector;
 use super::model::Model;
@@ -22,8 +22,8 @@ use super::page::Page;
 use super::source::Source;
 
 /// Asks the speakers for the details of a page, and renders it.
-pub(super) async fn render(collector: &Collector, page: &Page) -> Markup {
-    let document = |content: &dyn Fn(&Model<'_>) -> Markup| {
+pub(super) async fn render(collector: &Collector, page: &Page) -> Html {
+    let document = |content: &dyn Fn(&Model<'_>) -> Html| {
         let saved = if let Source::Bundle(bundle) = &collector.source { Some(bundle.time) } else { None };
         let state = collector.state.lock();
         let model = Model::new(&state, collector.source.is_whole(), now(), saved.unwrap_or_else(Timestamp::now));
@@ -52,7 +52,7 @@ pub(super) async fn render(collector: &Collector, page: &Page) -> Markup {
     }
 }
 
-fn layout(page: &Page, model: &Model<'_>, source: &str, saved: Option<Timestamp>, content: &Markup) -> Markup {
+fn layout(page: &Page, model: &Model<'_>, source: &str, saved: Option<Timestamp>, content: &Html) -> Html {
     let faults = model.fault_rows;
     let query = if let Page::Search(text) = page { text.as_str() } else { "" };
     html! {

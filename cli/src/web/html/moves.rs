@@ -7,7 +7,7 @@ use std::time::Duration;
 use ferrolb_speaker::admin::Move;
 use ferrolb_speaker::node::MoveCause;
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::parts::{clock, duration, node_link, panel, properties, service_link, table};
 use super::tables::move_table;
@@ -21,14 +21,14 @@ const SPANS: [i64; 5] = [600, 3600, 6 * 3600, 24 * 3600, 7 * 24 * 3600];
 /// Number of places on the time line.
 const SLOTS: i64 = 96;
 
-pub(super) fn all_moves(model: &Model<'_>) -> Markup {
+pub(super) fn all_moves(model: &Model<'_>) -> Html {
     html! {
         p { (GAP_DEFINITION) " An address that is handed over has no gap." }
         (panel("Moves", &html! { (timeline(model)) (move_table(model, &|_| true)) }))
     }
 }
 
-pub(super) fn timeline(model: &Model<'_>) -> Markup {
+pub(super) fn timeline(model: &Model<'_>) -> Html {
     let Some(oldest) = model.moves.last() else { return html! {} };
     let age = model.time.as_second() - oldest.first_frame.as_second();
     let [.., longest] = SPANS;
@@ -61,7 +61,7 @@ pub(super) fn timeline(model: &Model<'_>) -> Markup {
     }
 }
 
-pub(super) fn one_move(model: &Model<'_>, node: &str, id: u64, address: IpAddr) -> Markup {
+pub(super) fn one_move(model: &Model<'_>, node: &str, id: u64, address: IpAddr) -> Html {
     let Some(moved) =
         model.moves.iter().find(|moved| (moved.to.as_str(), moved.id, moved.address) == (node, id, address))
     else {

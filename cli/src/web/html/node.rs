@@ -1,7 +1,7 @@
 //! One node: its speaker, addresses, sessions and routes to pods.
 
 use ferrolb_speaker::admin::{Bgp, KernelRoute, Request};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::parts::{answered, badge, node_state, panel, properties, table};
 use super::tables::{address_table, fault_panel, move_table, session_table};
@@ -25,7 +25,7 @@ pub(super) async fn ask(collector: &Collector, node: &str) -> NodeDetails {
     }
 }
 
-pub(super) fn view(model: &Model<'_>, name: &str, details: &NodeDetails) -> Markup {
+pub(super) fn view(model: &Model<'_>, name: &str, details: &NodeDetails) -> Html {
     let Some(node) = model.node(name) else {
         return html! { p { "This page does not ask a speaker on a node of this name." } };
     };
@@ -59,7 +59,7 @@ pub(super) fn view(model: &Model<'_>, name: &str, details: &NodeDetails) -> Mark
     }
 }
 
-fn mesh(name: &str, bgp: &Bgp) -> Markup {
+fn mesh(name: &str, bgp: &Bgp) -> Html {
     let mut peers: Vec<_> = bgp.peers.iter().filter_map(|peer| Some((peer.node.as_ref()?, peer))).collect();
     peers.sort_by_key(|(_, peer)| peer.is_established());
     table(&["Session", "Address", "State"], peers, |(other, peer)| {
@@ -73,7 +73,7 @@ fn mesh(name: &str, bgp: &Bgp) -> Markup {
     })
 }
 
-fn kernel_routes(routes: &[KernelRoute]) -> Markup {
+fn kernel_routes(routes: &[KernelRoute]) -> Html {
     let health = |route: &KernelRoute| if route.state == "installed" { Health::Up } else { Health::Degraded };
     let mut routes: Vec<&KernelRoute> = routes.iter().collect();
     routes.sort_by_key(|route| health(route));

@@ -1,6 +1,6 @@
 //! The first page: summary, faults, topology, addresses and moves.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::parts::panel;
 use super::tables::{address_table, fault_table, move_table, object_link, remark_panel};
@@ -15,7 +15,7 @@ const MAX_FAULTS: usize = 4;
 /// Maximum number of nodes that are drawn with lines.
 const MAX_DRAWN_NODES: usize = 40;
 
-pub(super) fn view(model: &Model<'_>) -> Markup {
+pub(super) fn view(model: &Model<'_>) -> Html {
     let health = headline::health(model);
     let picture = if model.nodes.len() > MAX_DRAWN_NODES { matrix::grid(model) } else { topology::drawing(model) };
 
@@ -40,7 +40,7 @@ pub(super) fn view(model: &Model<'_>) -> Markup {
 }
 
 /// One table for each kind of fault, so that thousands of one kind hide no other.
-pub(super) fn all_faults(model: &Model<'_>) -> Markup {
+pub(super) fn all_faults(model: &Model<'_>) -> Html {
     html! {
         @if model.faults.is_empty() { p { (model.coverage.no_faults()) } }
         @for first in model.faults.chunk_by(|a, b| a.fault.code == b.fault.code).filter_map(<[_]>::first) {
@@ -51,7 +51,7 @@ pub(super) fn all_faults(model: &Model<'_>) -> Markup {
 }
 
 /// The first faults: one of each kind before a second one of any kind.
-fn first_faults(model: &Model<'_>) -> Markup {
+fn first_faults(model: &Model<'_>) -> Html {
     let causes = by_cause(&model.faults);
     let kinds = causes.chunk_by(|a, b| a.fault.code == b.fault.code);
     let mut first: Vec<_> = kinds.flat_map(|kind| kind.iter().enumerate().take(MAX_FAULTS)).collect();

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::speakers::ExecError;
 use crate::web::model::{Health, Node};
@@ -33,7 +33,7 @@ impl Health {
     }
 }
 
-pub(super) fn badge(health: Health, text: &str) -> Markup {
+pub(super) fn badge(health: Health, text: &str) -> Html {
     html! { span .badge .(health.class()) { span aria-hidden="true" { (health.symbol()) " " } (text) } }
 }
 
@@ -45,16 +45,16 @@ pub(super) fn node_state(node: &Node<'_>) -> String {
     }
 }
 
-pub(super) fn node_link(name: &str) -> Markup {
+pub(super) fn node_link(name: &str) -> Html {
     html! { a href=(Page::Node(name.to_owned())) { (name) } }
 }
 
-pub(super) fn service_link(name: &str) -> Markup {
+pub(super) fn service_link(name: &str) -> Html {
     html! { a href=(Page::Service(name.to_owned())) { @for part in name.split_inclusive('/') { (part) wbr; } } }
 }
 
 /// A text of the manual, in which backticks enclose code.
-pub(super) fn with_code(text: &str) -> Markup {
+pub(super) fn with_code(text: &str) -> Html {
     html! {
         @for (index, part) in text.split('`').enumerate() {
             @if index % 2 == 1 { code { (part) } } @else { (part) }
@@ -63,7 +63,7 @@ pub(super) fn with_code(text: &str) -> Markup {
 }
 
 /// A box with a heading, whose content scrolls. Its identifier lets the script keep focus and scroll position.
-pub(super) fn panel(heading: &str, content: &Markup) -> Markup {
+pub(super) fn panel(heading: &str, content: &Html) -> Html {
     html! {
         section id=(heading.to_lowercase().replace(' ', "-")) {
             h2 { (heading) }
@@ -73,13 +73,13 @@ pub(super) fn panel(heading: &str, content: &Markup) -> Markup {
 }
 
 /// A table of the first [`MAX_ROWS`] items; `row` returns a `tr`.
-pub(super) fn table<T>(headings: &[&str], items: impl IntoIterator<Item = T>, row: impl Fn(T) -> Markup) -> Markup {
+pub(super) fn table<T>(headings: &[&str], items: impl IntoIterator<Item = T>, row: impl Fn(T) -> Html) -> Html {
     let mut items = items.into_iter();
-    let rows: Vec<Markup> = items.by_ref().take(MAX_ROWS).map(row).collect();
+    let rows: Vec<Html> = items.by_ref().take(MAX_ROWS).map(row).collect();
     frame(headings, &rows, items.count())
 }
 
-fn frame(headings: &[&str], rows: &[Markup], more: usize) -> Markup {
+fn frame(headings: &[&str], rows: &[Html], more: usize) -> Html {
     html! {
         @if more > 0 { p .note { "The first " (MAX_ROWS) " of " (MAX_ROWS + more) " are shown." } }
         @if rows.is_empty() {
@@ -94,12 +94,12 @@ fn frame(headings: &[&str], rows: &[Markup], more: usize) -> Markup {
 }
 
 /// A list of names and values.
-pub(super) fn properties(pairs: &[(&str, Markup)]) -> Markup {
+pub(super) fn properties(pairs: &[(&str, Html)]) -> Html {
     html! { dl { @for (name, value) in pairs { dt { (name) } dd { (value) } } } }
 }
 
 /// The view of an answer, or the reason why there is none.
-pub(super) fn answered<T>(answer: &Result<T, ExecError>, view: impl FnOnce(&T) -> Markup) -> Markup {
+pub(super) fn answered<T>(answer: &Result<T, ExecError>, view: impl FnOnce(&T) -> Html) -> Html {
     match answer {
         Ok(answer) => view(answer),
         Err(error) => html! { p { (badge(Health::Unknown, error.message())) } },

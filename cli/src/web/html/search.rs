@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use ferrolb_config::addresses::parse_ip;
 use ipnet::IpNet;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::parts::{badge, node_link, node_state, panel, table};
 use super::tables::{address_table, fault_panel, move_table, session_table};
@@ -47,7 +47,7 @@ impl Query {
     }
 }
 
-pub(super) fn results(model: &Model<'_>, text: &str) -> Markup {
+pub(super) fn results(model: &Model<'_>, text: &str) -> Html {
     let query = Query::new(text);
     let is_address = |address: &Address<'_>| {
         query.matches_address(address.ip)

@@ -3,7 +3,7 @@
 use ferrolb_speaker::admin::{Request, ServiceStatus};
 use ferrolb_speaker::plan::{Explanation, PeerVerdict};
 use futures::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::parts::{answered, badge, node_link, panel, properties, service_link, table};
 use super::tables::{address_table, fault_panel, move_table};
@@ -39,7 +39,7 @@ pub(super) async fn ask(collector: &Collector, service: &str) -> Answers<Service
     Answers::of_cluster(join_all(answers).await)
 }
 
-pub(super) fn view(model: &Model<'_>, name: &str, answers: &Answers<ServiceStatus>) -> Markup {
+pub(super) fn view(model: &Model<'_>, name: &str, answers: &Answers<ServiceStatus>) -> Html {
     let all: Vec<(&str, &Explanation)> = answers.iter().map(|(node, status)| (node, &status.explanation)).collect();
     let error = answers.all.iter().find_map(|answer| answer.result.as_ref().err()).cloned();
     let best = best(&all).ok_or_else(|| error.unwrap_or(ExecError::Failed("no speaker answers".to_owned())));
@@ -57,7 +57,7 @@ pub(super) fn view(model: &Model<'_>, name: &str, answers: &Answers<ServiceStatu
     }
 }
 
-fn facts(explanation: &Explanation, all: &[(&str, &Explanation)], answers: &Answers<ServiceStatus>) -> Markup {
+fn facts(explanation: &Explanation, all: &[(&str, &Explanation)], answers: &Answers<ServiceStatus>) -> Html {
     let summary = summary(explanation, all);
     let mut facts = vec![("Summary", html! { (summary) })];
     for warning in warnings(explanation, &summary, all) {
@@ -97,13 +97,13 @@ fn facts(explanation: &Explanation, all: &[(&str, &Explanation)], answers: &Answ
     properties(&facts)
 }
 
-fn layer2(explanation: &Explanation) -> Markup {
+fn layer2(explanation: &Explanation) -> Html {
     table(&["Node", "May announce", "Why"], &explanation.nodes, |verdict| {
         html! { tr { td { (node_link(&verdict.node)) } td { (yes_or_no(verdict.eligible)) } td .text { (verdict.reason) } } }
     })
 }
 
-fn bgp(all: &[(&str, &Explanation)]) -> Markup {
+fn bgp(all: &[(&str, &Explanation)]) -> Html {
     let mut rows = Vec::new();
     for (node, explanation) in all {
         let peers = explanation.bgp.iter().flat_map(|bgp| &bgp.peers);
@@ -126,6 +126,6 @@ fn bgp(all: &[(&str, &Explanation)]) -> Markup {
     })
 }
 
-fn yes_or_no(yes: bool) -> Markup {
+fn yes_or_no(yes: bool) -> Html {
     if yes { badge(Health::Up, "yes") } else { badge(Health::Down, "no") }
 }

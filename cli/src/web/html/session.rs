@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use ferrolb_speaker::admin::{Bgp, BgpRoute, Direction, Request};
 use ferrolb_speaker::plan::WithheldRoute;
 use ipnet::IpNet;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::parts::{answered, badge, node_link, node_state, panel, properties, service_link, table};
 use super::search::Query;
@@ -46,7 +46,7 @@ pub(super) async fn ask(collector: &Collector, node: &str, peer: &str) -> Sessio
     }
 }
 
-pub(super) fn router(model: &Model<'_>, name: &str) -> Markup {
+pub(super) fn router(model: &Model<'_>, name: &str) -> Html {
     html! {
         (fault_panel(model, &|each| each.fault.name_of("BGPPeer") == Some(name)))
         (panel("Sessions", &session_table(model, &|session| session.peer.name == name)))
@@ -56,7 +56,7 @@ pub(super) fn router(model: &Model<'_>, name: &str) -> Markup {
     }
 }
 
-pub(super) fn view(model: &Model<'_>, node: &str, peer: &str, filter: &str, details: &SessionDetails) -> Markup {
+pub(super) fn view(model: &Model<'_>, node: &str, peer: &str, filter: &str, details: &SessionDetails) -> Html {
     let with_router = model.sessions().find(|session| session.node == node && session.peer.name == peer);
     let with_node = details.bgp.peers.iter().find(|it| it.name == peer);
     let Some(session) = with_router.or(with_node.map(|peer| Session { node, peer, health: Health::of_session(peer) }))
@@ -80,7 +80,7 @@ pub(super) fn view(model: &Model<'_>, node: &str, peer: &str, filter: &str, deta
     }
 }
 
-fn facts(model: &Model<'_>, session: &Session<'_>) -> Markup {
+fn facts(model: &Model<'_>, session: &Session<'_>) -> Html {
     let Session { node, peer, health } = *session;
     // The state of a session that is down changes with each attempt to connect.
     let since = peer.since.as_ref().filter(|_| peer.is_established()).map_or_default(|since| format!(" since {since}"));
@@ -98,7 +98,7 @@ fn facts(model: &Model<'_>, session: &Session<'_>) -> Markup {
 }
 
 /// `services` has each address with its Service.
-fn route_table(routes: &[BgpRoute], services: &BTreeSet<(IpAddr, &str)>, query: &Query) -> Markup {
+fn route_table(routes: &[BgpRoute], services: &BTreeSet<(IpAddr, &str)>, query: &Query) -> Html {
     let within = |prefix: IpNet| {
         let from_first = services.range((prefix.network(), "")..);
         from_first.take_while(move |(address, _)| prefix.contains(address)).map(|(_, service)| *service)
@@ -121,7 +121,7 @@ fn route_table(routes: &[BgpRoute], services: &BTreeSet<(IpAddr, &str)>, query: 
     })
 }
 
-fn withheld_table(session: &Session<'_>, routes: &[WithheldRoute], query: &Query) -> Markup {
+fn withheld_table(session: &Session<'_>, routes: &[WithheldRoute], query: &Query) -> Html {
     let unsent = bgp::unsent_routes(session.peer);
     let matches = |route: &&WithheldRoute| {
         query.matches_prefix(route.prefix) || route.service.iter().any(|name| query.matches_name(name))

@@ -1,7 +1,7 @@
 //! The tables that several pages show.
 
 use ferrolb_speaker::admin::{Fault, Move};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::parts::{badge, clock, node_link, panel, service_link, table, with_code};
 use crate::fault_view::{by_cause, remedies, seen_on};
@@ -11,7 +11,7 @@ use crate::output::counted;
 use crate::web::model::{Address, Health, Model, Session};
 use crate::web::page::Page;
 
-pub(super) fn address_table(model: &Model<'_>, keep: &dyn Fn(&Address<'_>) -> bool) -> Markup {
+pub(super) fn address_table(model: &Model<'_>, keep: &dyn Fn(&Address<'_>) -> bool) -> Html {
     let headings = ["Address", "Service", "Announced by", "Since", "Moves", "State"];
     table(&headings, model.addresses.iter().filter(|address| keep(address)), |address| {
         html! {
@@ -33,7 +33,7 @@ pub(super) fn address_table(model: &Model<'_>, keep: &dyn Fn(&Address<'_>) -> bo
     })
 }
 
-pub(super) fn move_table(model: &Model<'_>, keep: &dyn Fn(&Move) -> bool) -> Markup {
+pub(super) fn move_table(model: &Model<'_>, keep: &dyn Fn(&Move) -> bool) -> Html {
     let headings = ["Time", "Address", "Service", "From", "To", "Cause", "Gap"];
     table(&headings, model.moves.iter().filter(|moved| keep(moved)), |moved| {
         let page = Page::Move { node: moved.to.clone(), id: moved.id, address: moved.address };
@@ -51,7 +51,7 @@ pub(super) fn move_table(model: &Model<'_>, keep: &dyn Fn(&Move) -> bool) -> Mar
     })
 }
 
-pub(super) fn session_table(model: &Model<'_>, keep: &dyn Fn(&Session<'_>) -> bool) -> Markup {
+pub(super) fn session_table(model: &Model<'_>, keep: &dyn Fn(&Session<'_>) -> bool) -> Html {
     let mut sessions: Vec<Session<'_>> = model.sessions().filter(keep).collect();
     sessions.sort_by_key(|session| session.health);
 
@@ -91,14 +91,14 @@ pub(super) fn session_state(session: &Session<'_>) -> String {
 }
 
 /// The panels with some faults and remarks; nothing if there are none.
-pub(super) fn fault_panel(model: &Model<'_>, keep: &dyn Fn(&ClusterFault) -> bool) -> Markup {
+pub(super) fn fault_panel(model: &Model<'_>, keep: &dyn Fn(&ClusterFault) -> bool) -> Html {
     html! {
         @if model.faults.iter().any(keep) { (panel("Faults", &fault_table(model, keep))) }
         (remark_panel(model, keep))
     }
 }
 
-pub(super) fn remark_panel(model: &Model<'_>, keep: &dyn Fn(&ClusterFault) -> bool) -> Markup {
+pub(super) fn remark_panel(model: &Model<'_>, keep: &dyn Fn(&ClusterFault) -> bool) -> Html {
     let rows = table(
         &["Remark", "Object", "Message"],
         by_cause(model.remarks.iter().filter(|each| keep(each))),
@@ -109,7 +109,7 @@ pub(super) fn remark_panel(model: &Model<'_>, keep: &dyn Fn(&ClusterFault) -> bo
     html! { @if model.remarks.iter().any(keep) { (panel("Remarks", &rows)) } }
 }
 
-pub(super) fn fault_table(model: &Model<'_>, keep: &dyn Fn(&ClusterFault) -> bool) -> Markup {
+pub(super) fn fault_table(model: &Model<'_>, keep: &dyn Fn(&ClusterFault) -> bool) -> Html {
     let faults = by_cause(model.faults.iter().filter(|each| keep(each)));
     let rows = table(&["Fault", "Object", "Message"], &faults, |each| {
         html! {
@@ -124,7 +124,7 @@ pub(super) fn fault_table(model: &Model<'_>, keep: &dyn Fn(&ClusterFault) -> boo
 }
 
 /// The object of a fault, as a link if it has a page.
-pub(super) fn object_link(fault: &Fault) -> Markup {
+pub(super) fn object_link(fault: &Fault) -> Html {
     let page = match ["Service", "Node", "BGPPeer"].map(|kind| fault.name_of(kind)) {
         [Some(name), ..] => Page::Service(name.to_owned()),
         [_, Some(name), _] => Page::Node(name.to_owned()),

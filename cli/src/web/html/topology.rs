@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::parts::{badge, node_link, node_state};
 use super::tables::session_state;
@@ -41,7 +41,7 @@ struct Group<'a> {
     is_bgp: bool,
 }
 
-pub(super) fn drawing(model: &Model<'_>) -> Markup {
+pub(super) fn drawing(model: &Model<'_>) -> Html {
     let groups = groups(model);
     let height = ROW * MIN_ROWS.max(groups.len()).max(model.nodes.len()).max(model.routers.len());
     let middle = |index: usize, count: usize| TOP + height * (2 * index + 1) / (2 * count);
@@ -142,7 +142,7 @@ fn group<'a>(addresses: &[&Address<'a>], remark: &str, page: Page, is_bgp: bool)
     Some(Group { label, nodes: nodes.copied().collect(), is_bgp })
 }
 
-fn draw(Label { name, remark, health, page }: &Label, (x, width): (usize, usize), y: usize) -> Markup {
+fn draw(Label { name, remark, health, page }: &Label, (x, width): (usize, usize), y: usize) -> Html {
     let room = (width / CHARACTER).saturating_sub(remark.len() * 3 / 4 + 4);
     html! {
         a .box .(health.class()) href=(page) {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ferrolb_gossip::{NodeName, View};
+use ferrolb_gossip::{Facts, ImpairmentCause, NodeName, View};
 use serde::{Deserialize, Serialize};
 
 use super::time::Time;
@@ -24,8 +24,11 @@ const INCOMPLETE_FOR: Duration = Duration::from_secs(60);
 pub(super) struct RecentClaims {
     /// Time of each claim.
     claimed: BTreeMap<IpAddr, Time>,
-    /// Time at which the last member joined.
+    /// Time at which the last member joined, or first served after it had joined.
     joined: Time,
+    /// The members that have not served since they joined. They rank lower, so the others claim their shares too.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    starting: BTreeSet<NodeName>,
     /// Time without a change of membership after which addresses are released; `None`: this node owns no more than its share.
     stable_for: Option<Duration>,
 }
@@ -34,17 +37,27 @@ pub(super) struct RecentClaims {
 
 impl RecentClaims {
     pub(super) fn is_empty(&self) -> bool {
-        self.claimed.is_empty()
+        self.claimed.is_empty() && self.starting.is_empty()
     }
 
-    /// Notes the time if a member has joined or restarted. A node that is back while it is `awaited` has only paused.
+    /// Notes the time if a member has joined, restarted or begun to serve. A node that is back while it is `awaited` has only paused.
     pub(super) fn members(&mut self, now: Time, before: &View, after: &View, awaited: &BTreeSet<NodeName>) {
         // After a fresh start of this node, all members seem to join.
         if before.me.boot != after.me.boot {
             self.claimed.clear();
         }
         let known = |name| before.members.get(name).map(|node| node.boot);
-        if after.members.iter().any(|(name, node)| known(name) != Some(node.boot) && !awaited.contains(name)) {
+        for (name, node) in &after.members {
+            if known(name) != Some(node.boot) && !awaited.contains(name) {
+                self.joined = now;
+                self.starting.insert(name.clone());
+            }
+        }
+
+        self.starting.retain(|name| after.members.contains_key(name));
+        let were_starting = self.starting.len();
+        self.starting.retain(|name| !after.facts.get(name).is_some_and(|facts| serves(facts)));
+        if self.starting.len() < were_starting {
             self.joined = now;
         }
     }
@@ -64,7 +77,7 @@ impl RecentClaims {
         let is_current = |vip: &IpAddr| view.owner(*vip) == Some(me) || plan.claims.binary_search(vip).is_ok();
         self.claimed.retain(|vip, at| *at + RECENT_FOR > now && is_current(vip));
         let owned = plan.owners.values().filter(|owner| *owner == me).count();
-        let above = !self.is_empty() && owned > plan.owners.len().div_ceil(view.members.len().max(1));
+        let above = !self.claimed.is_empty() && owned > plan.owners.len().div_ceil(view.members.len().max(1));
         let incomplete = cluster.nodes.len() > view.members.len();
         self.stable_for = above.then_some(if incomplete { INCOMPLETE_FOR } else { STABLE_FOR });
     }
@@ -86,4 +99,10 @@ impl RecentClaims {
     fn before_join(&self) -> impl Iterator<Item = (&IpAddr, &Time)> {
         self.claimed.iter().filter(|(_, at)| **at < self.joined)
     }
+}
+
+/// Whether a member's kube-proxy has passed a test packet, and no check fails.
+fn serves(facts: &Facts) -> bool {
+    facts.impairments.iter().all(BTreeSet::is_empty)
+        && facts.passes.iter().flatten().any(|(cause, _)| *cause == ImpairmentCause::NOT_TRANSLATED)
 }

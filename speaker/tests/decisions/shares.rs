@@ -5,7 +5,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ferrolb_gossip::{self as gossip, Facts, Identity, RingFacts, View, WinningClaim};
+use ferrolb_gossip::{
+    self as gossip, Facts, Identity, Impairment, ImpairmentCause, RingFacts, Scope, View, WinningClaim,
+};
 use ferrolb_speaker::node::{Input, Output};
 use ferrolb_speaker::{Node, Strategy};
 
@@ -147,6 +149,47 @@ fn what_the_first_node_has_claimed_alone_is_shared_out_once() {
     group.start(&["node-d"]);
     group.advance(600);
     assert_eq!(group.sample(), (vec![4, 4, 4, 0], vec![]));
+}
+
+#[test]
+fn what_a_node_has_claimed_while_the_others_were_starting_is_shared_out_once() {
+    let check = (ImpairmentCause::NOT_TRANSLATED, Scope::All);
+    let facts = |is_serving: bool| {
+        let impairment = Impairment { cause: check.0, scope: check.1, is_confirmed: true };
+        Arc::new(Facts {
+            interfaces: [("eth0".to_owned(), [2; 6])].into(),
+            impairments: Some((!is_serving).then_some(impairment).into_iter().collect()),
+            passes: Some(is_serving.then_some(check).into_iter().collect()),
+            ..Facts::default()
+        })
+    };
+    let mut group = Group::new();
+    let publish = |group: &mut Group, node, is_serving| {
+        group.world.view.facts.insert(name(node), facts(is_serving));
+        group.settle();
+    };
+    let services = std::mem::take(&mut group.world.cluster.services);
+    group.start(&["node-a", "node-b", "node-c"]);
+    for (node, is_serving) in [("node-a", true), ("node-b", false), ("node-c", false)] {
+        publish(&mut group, node, is_serving);
+    }
+
+    // Of the speakers that have found each other, only the first decides.
+    group.nodes.retain(|node, _| *node == "node-a");
+    group.now += Duration::from_secs(1);
+    group.world.cluster.services = services;
+    let cluster = Arc::new(group.world.cluster.clone());
+    group.nodes.get_mut("node-a").unwrap().handle(group.now, Input::Cluster(cluster));
+    group.settle();
+    group.advance(20);
+    assert_eq!(group.sample().0, [12]);
+
+    publish(&mut group, "node-b", true);
+    publish(&mut group, "node-c", true);
+    group.start(&["node-b", "node-c"]);
+    group.advance(10);
+    let (shares, moved) = group.sample();
+    assert_eq!((shares, moved.len()), (vec![4, 4, 4], 8));
 }
 
 #[test]

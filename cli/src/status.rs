@@ -202,6 +202,13 @@ fn announcers(answers: &Answers<Status>, verdicts: &[(&str, &AddressStatus)], pr
         };
     }
 
+    // An address without an owner has the fault `notAnnounced` if no router has its route.
+    if !in_layer_2.is_empty() {
+        for (node, _) in answers.iter().filter(|(_, status)| status.routers_down) {
+            over_bgp.remove(node);
+        }
+    }
+
     let mut parts = Vec::new();
     if !in_layer_2.is_empty() {
         parts.push(printer.mark(in_layer_2.len() == 1, &joined(in_layer_2)));
@@ -282,8 +289,13 @@ mod tests {
     #[test]
     fn an_address_of_both_protocols_has_one_owner() {
         let over_bgp = json!({"service": "default/web", "address": "192.0.2.1", "protocol": "bgp", "announce": true, "reason": ""});
-        let answers = cluster([("a", Ok(node(&[verdict("a", true, "owner: it is"), over_bgp])))]);
+        let mut status = node(&[verdict("a", true, "owner: it is"), over_bgp]);
+        let answers = cluster([("a", Ok(status.clone()))]);
         assert_eq!(rows(&services(&answers, &[], Printer::new(Format::Table)))[1], "default/web 192.0.2.1 a; a (BGP)");
+
+        status["routersDown"] = json!(true);
+        let answers = cluster([("a", Ok(status))]);
+        assert_eq!(rows(&services(&answers, &[], Printer::new(Format::Table)))[1], "default/web 192.0.2.1 a");
     }
 
     #[test]

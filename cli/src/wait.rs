@@ -150,7 +150,11 @@ fn ask(speakers: Speakers<'_>, node: &str, reset: bool) -> Result<Drain, Failure
 fn new_traffic(speakers: Speakers<'_>, drain: &Drain, args: &WaitArgs) -> Option<String> {
     if drain.addresses > 0 {
         let addresses = if drain.addresses == 1 { "address" } else { "addresses" };
-        let cause = if drain.draining { "that no other node has taken yet" } else { "and is not cordoned; drain it" };
+        let cause = if drain.draining {
+            "that it is handing over, or that no other node can take"
+        } else {
+            "and is not cordoned; drain it"
+        };
         return Some(format!("still announces {} {addresses} {cause}", drain.addresses));
     }
 

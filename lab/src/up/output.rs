@@ -80,7 +80,7 @@ fn how_to_use_cluster(name: &str) -> String {
         "\n  In another terminal:\n\
          \x20   cargo lab cluster{option} kubectl get nodes\n\
          \x20   cargo lab cluster{option} helm install ferrolb charts/ferrolb -n ferrolb-system --create-namespace \\\n\
-         \x20     --set image.pullPolicy=Never -f values.yaml --wait\n\
+         \x20     --set image.pullPolicy=Never,routeDistribution.enabled=true -f values.yaml --wait\n\
          \x20   cargo lab cluster{option} crash node-1        cargo lab cluster{option} restore node-1\n\
          \x20   cargo lab --name {name} exec client curl --no-progress-meter http://10.10.52.0\n\
          \x20 Ctrl-C here, or cargo lab cluster{option} down, ends it.\n\n"

@@ -300,6 +300,10 @@ fault_codes! {
     Remedy:
     /// Check the Service's selector, and the readiness of its pods.
     NoEndpoints: Remark, 30;
+    /// A Service has ready pods, but none of its ports leads to one, so clients get no answer.
+    Remedy:
+    /// Make each named `targetPort` match the name of a container's port.
+    NoTargetPort: Remark, 30;
     /// A Service requests or uses one of ferrolb's addresses or pools, but has a `loadBalancerClass` that ferrolb does not serve.
     Remedy:
     /// Unless another load balancer serves it, create the Service again with

@@ -35,6 +35,9 @@ pub struct Status {
     pub members: Vec<Member>,
     /// The nodes that are down.
     pub down: DownNodes,
+    /// Whether the node has BGP sessions with routers, and all are down.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub routers_down: bool,
     /// Every address of every Service.
     pub services: Vec<AddressStatus>,
     /// Every interface of the node.

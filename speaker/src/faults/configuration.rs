@@ -3,7 +3,7 @@
 use ferrolb_api::annotations::KEEP_UDP_FLOWS;
 use ferrolb_config::legacy::resource_name;
 use ferrolb_config::{Config, legacy_beside_resources};
-use ferrolb_source::{Family, FamilyPolicy, Service};
+use ferrolb_source::{Endpoint, Family, FamilyPolicy, Service};
 
 use crate::admin::{Fault, FaultCode};
 use crate::node::Node;
@@ -55,11 +55,23 @@ pub(super) fn check(node: &Node, faults: &mut Vec<Fault>) {
         } else if let Some(message) = snapshot.config.as_ref().and_then(|config| unserved_request(service, config)) {
             faults.push(Fault::new(FaultCode::RequestNotServed, "Service", key, message));
         }
+        if lacks_target_ports(service, snapshot.cluster.endpoints_of(key)) {
+            let message = "no port has an endpoint; check that the pods declare each named targetPort";
+            faults.push(Fault::new(FaultCode::NoTargetPort, "Service", key, message));
+        }
         if let Err(value) = service.keeps_udp_flows() {
             let message = format!("annotation {KEEP_UDP_FLOWS}: {value:?} is ignored; write \"true\" or \"false\"");
             faults.push(Fault::new(FaultCode::Configuration, "Service", key, message));
         }
     }
+}
+
+/// Whether a Service has ready pods that serve none of its ports. A single spare port is common, and harms no client.
+fn lacks_target_ports(service: &Service, endpoints: &[Endpoint]) -> bool {
+    let is_served = |port| endpoints.iter().any(|endpoint| endpoint.serves(port));
+    !service.ports.is_empty()
+        && endpoints.iter().any(|endpoint| endpoint.usable)
+        && !service.port_names.iter().any(is_served)
 }
 
 /// The message for a Service of another class that requests or has something from these pools.

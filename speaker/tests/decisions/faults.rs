@@ -18,7 +18,7 @@ use serde_json::json;
 
 use crate::bgp::{self, TOR};
 use crate::sources::{calico_tor, cluster, tor};
-use crate::world::{VIP, World, name, service, start, web};
+use crate::world::{VIP, World, endpoints, name, service, start, web};
 
 const IPV4: BgpFamilies = BgpFamilies { ipv4: true, ipv6: false };
 
@@ -401,6 +401,20 @@ fn a_legacy_config_map_is_named_while_it_is_in_force_beside_resources() {
     assert_eq!(named("config-backup", "10.7.0.0/24", true).unwrap(), "ConfigMap lb/config-backup");
     assert_eq!(named("config-backup", "10.0.0.0/24", true), None, "the resources have replaced it");
     assert_eq!(named("config", "10.7.0.0/24", false), None, "it is the only configuration");
+}
+
+#[test]
+fn a_service_whose_pods_serve_none_of_its_ports_does_not_look_healthy() {
+    let is_reported = |slice_ports: &str, is_ready: bool| {
+        let mut world = World::new();
+        world.edit("ports: [{name: http, port: 80}, {name: spare, port: 9100}]");
+        let slice = format!("[{{addresses: [10.244.0.1], conditions: {{ready: {is_ready}}}}}], ports: {slice_ports}");
+        world.cluster.endpoints.insert(web(), Arc::new(endpoints(&slice)));
+        faults_of(&world.machine("node-a", start()).0).iter().any(|fault| fault.code == FaultCode::NoTargetPort)
+    };
+    assert!(is_reported("[]", true));
+    assert!(!is_reported("[{name: http, port: 8080}]", true));
+    assert!(!is_reported("[]", false));
 }
 
 #[test]

@@ -26,9 +26,9 @@ pub(super) struct RecentClaims {
     claimed: BTreeMap<IpAddr, Time>,
     /// Time at which the last member joined, or first served after it had joined.
     joined: Time,
-    /// The members that have not served since they joined. They rank lower, so the others claim their shares too.
+    /// The members that have served since they joined. Until then a member ranks lower, so the others claim its share too.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    starting: BTreeSet<NodeName>,
+    serving: BTreeSet<NodeName>,
     /// Time without a change of membership after which addresses are released; `None`: this node owns no more than its share.
     stable_for: Option<Duration>,
 }
@@ -37,7 +37,7 @@ pub(super) struct RecentClaims {
 
 impl RecentClaims {
     pub(super) fn is_empty(&self) -> bool {
-        self.claimed.is_empty() && self.starting.is_empty()
+        self.claimed.is_empty() && self.serving.is_empty()
     }
 
     /// Notes the time if a member has joined, restarted or begun to serve. A node that is back while it is `awaited` has only paused.
@@ -50,16 +50,14 @@ impl RecentClaims {
         for (name, node) in &after.members {
             if known(name) != Some(node.boot) && !awaited.contains(name) {
                 self.joined = now;
-                self.starting.insert(name.clone());
+                self.serving.remove(name);
+            }
+            if !self.serving.contains(name) && after.facts.get(name).is_some_and(|facts| serves(facts)) {
+                self.joined = now;
+                self.serving.insert(name.clone());
             }
         }
-
-        self.starting.retain(|name| after.members.contains_key(name));
-        let were_starting = self.starting.len();
-        self.starting.retain(|name| !after.facts.get(name).is_some_and(|facts| serves(facts)));
-        if self.starting.len() < were_starting {
-            self.joined = now;
-        }
+        self.serving.retain(|name| after.members.contains_key(name) || awaited.contains(name));
     }
 
     /// Adds the addresses without an owner that `plan` claims.

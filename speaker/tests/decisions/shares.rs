@@ -153,13 +153,14 @@ fn what_the_first_node_has_claimed_alone_is_shared_out_once() {
 
 #[test]
 fn what_a_node_has_claimed_while_the_others_were_starting_is_shared_out_once() {
-    let check = (ImpairmentCause::NOT_TRANSLATED, Scope::All);
+    // These speakers make no checks of their own. A pass in another family ranks no node above them.
+    let pass = (ImpairmentCause::NOT_TRANSLATED, Scope::Prefix("::/0".parse().unwrap()));
     let facts = |is_serving: bool| {
-        let impairment = Impairment { cause: check.0, scope: check.1, is_confirmed: true };
+        let impairment = Impairment { cause: ImpairmentCause::NO_PROXY, scope: Scope::All, is_confirmed: true };
         Arc::new(Facts {
             interfaces: [("eth0".to_owned(), [2; 6])].into(),
             impairments: Some((!is_serving).then_some(impairment).into_iter().collect()),
-            passes: Some(is_serving.then_some(check).into_iter().collect()),
+            passes: Some(is_serving.then_some(pass).into_iter().collect()),
             ..Facts::default()
         })
     };

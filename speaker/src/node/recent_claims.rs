@@ -24,7 +24,7 @@ const INCOMPLETE_FOR: Duration = Duration::from_secs(60);
 pub(super) struct RecentClaims {
     /// Time of each claim.
     claimed: BTreeMap<IpAddr, Time>,
-    /// Time at which the last member joined, or first served after it had joined.
+    /// Time at which the last member joined, or first served after it had joined; zero once this node has had no more than its share.
     joined: Time,
     /// The members that have served since they joined. Until then a member ranks lower, so the others claim its share too.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -76,6 +76,10 @@ impl RecentClaims {
         self.claimed.retain(|vip, at| *at + RECENT_FOR > now && is_current(vip));
         let owned = plan.owners.values().filter(|owner| *owner == me).count();
         let above = !self.claimed.is_empty() && owned > plan.owners.len().div_ceil(view.members.len().max(1));
+        // The join is dealt with. What this node takes over later, as from an impaired node, is no reason to release older claims.
+        if !above && plan.vacant.is_empty() {
+            self.joined = Time::default();
+        }
         let incomplete = cluster.nodes.len() > view.members.len();
         self.stable_for = above.then_some(if incomplete { INCOMPLETE_FOR } else { STABLE_FOR });
     }

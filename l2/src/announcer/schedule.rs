@@ -43,7 +43,8 @@ const LAST_ROUND: Stage = Stage::Round(6);
 
 /// Time before an address is reasserted. Clients may be with a node that has just returned from a partition, and that goes on serving
 /// them. They must not come here before this node has probed it, and passes their packets on to it: a UDP session would change its pod.
-const BEFORE_REASSERTION: Duration = Duration::from_millis(200);
+/// On a busy node, the probe and the new rules take half a second.
+const BEFORE_REASSERTION: Duration = Duration::from_secs(1);
 
 /// Time from a probe to the refresh that waits for its answer.
 const AFTER_PROBE: Duration = Duration::from_millis(25);

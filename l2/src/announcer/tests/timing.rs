@@ -37,7 +37,7 @@ fn reassertion_restarts_the_burst_and_keeps_the_time_of_announcement() {
     fixture.take();
     fixture.handle(Input::Announce(vec![Announcement { reasserted: 7, ..everywhere(vip(1)) }, everywhere(vip(2))]));
     fixture.run_until(30_000 * MS);
-    assert_eq!(fixture.times(vip(1), Purpose::Announce), BURST.map(|at| at + 10_200));
+    assert_eq!(fixture.times(vip(1), Purpose::Announce), BURST.map(|at| at + 11_000));
     assert_eq!(fixture.times(vip(2), Purpose::Announce), []);
     assert_eq!(fixture.status(vip(1)).interfaces, since);
 }
@@ -51,7 +51,7 @@ fn reassertion_in_the_middle_of_a_burst_starts_it_from_the_beginning_and_a_secon
     fixture.run_until(400 * MS);
     fixture.handle(Input::Announce(vec![Announcement { reasserted: 2, ..everywhere(vip(1)) }]));
     fixture.run_until(30_000 * MS);
-    assert_eq!(fixture.times(vip(1), Purpose::Announce), BURST.map(|at| at + 500));
+    assert_eq!(fixture.times(vip(1), Purpose::Announce), BURST.map(|at| at + 1_300));
 }
 
 #[test]

@@ -75,7 +75,9 @@ impl RecentClaims {
         let is_current = |vip: &IpAddr| view.owner(*vip) == Some(me) || plan.claims.binary_search(vip).is_ok();
         self.claimed.retain(|vip, at| *at + RECENT_FOR > now && is_current(vip));
         let owned = plan.owners.values().filter(|owner| *owner == me).count();
-        let above = !self.claimed.is_empty() && owned > plan.owners.len().div_ceil(view.members.len().max(1));
+        let is_excluded = |name| snapshot.node(name).is_some_and(|node| snapshot.is_excluded(node));
+        let announcers = view.members.keys().filter(|name| !is_excluded(name)).count();
+        let above = !self.claimed.is_empty() && owned > plan.owners.len().div_ceil(announcers.max(1));
         // The join is dealt with. What this node takes over later, as from an impaired node, is no reason to release older claims.
         if !above && plan.vacant.is_empty() {
             self.joined = Time::default();

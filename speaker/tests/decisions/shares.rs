@@ -194,6 +194,28 @@ fn what_a_node_has_claimed_while_the_others_were_starting_is_shared_out_once() {
 }
 
 #[test]
+fn a_repair_soon_after_the_start_moves_nothing_beside_a_member_that_may_not_announce() {
+    let mut group = Group::new();
+    let mut excluded = (*group.world.cluster.nodes["node-c"]).clone();
+    excluded.labels.insert(ferrolb_api::EXCLUDE_LABEL.to_owned(), String::new());
+    group.world.cluster.nodes.insert("node-d".to_owned(), Arc::new(excluded));
+    group.start(&["node-a", "node-b", "node-c"]);
+    group.advance(4);
+    group.start(&["node-d"]);
+    group.advance(30);
+    assert_eq!(group.sample().0, [4, 4, 4, 0]);
+
+    for is_unavailable in [true, false] {
+        Arc::make_mut(group.world.cluster.nodes.get_mut("node-c").unwrap()).network_unavailable = is_unavailable;
+        let cluster = Arc::new(group.world.cluster.clone());
+        group.nodes.values_mut().for_each(|machine| machine.handle(group.now, Input::Cluster(Arc::clone(&cluster))));
+        group.settle();
+        group.advance(30);
+        assert_eq!(group.sample().0, [6, 6, 0, 0], "unavailable: {is_unavailable}");
+    }
+}
+
+#[test]
 fn nodes_without_a_speaker_are_waited_for_no_longer_than_a_minute() {
     let mut group = Group::new();
     group.start(&["node-a"]);

@@ -8,7 +8,7 @@ use ferrolb_source::{Location, Protocol};
 
 use super::clock::now;
 use super::speaker::Speaker;
-use crate::admin::{AddressStatus, BgpPeer, Details, DownNodes, Interface, Move, Overview, Reply, Status};
+use crate::admin::{AddressStatus, Details, DownNodes, Interface, Move, Overview, Reply, Status};
 use crate::faults;
 use crate::node::{JournalEntry, Time};
 use crate::plan::Verdict;
@@ -18,12 +18,8 @@ impl Speaker {
         let summary = self.summary();
         let members = self.members();
         let addresses = self.addresses(true);
-        let peers = self.bgp.describe(self.node.sessions()).peers;
-        Reply::deferred(move || {
-            let routers = Overview::new(Status::default(), peers).routers;
-            let routers_down = !routers.is_empty() && !routers.iter().any(BgpPeer::is_established);
-            Status { members, interfaces, routers_down, services: addresses(), ..summary }
-        })
+        let routers_down = self.node.sessions().routers().next().is_some() && self.node.established().is_empty();
+        Reply::deferred(move || Status { members, interfaces, routers_down, services: addresses(), ..summary })
     }
 
     pub(super) fn overview(&self, known: &str, all: bool) -> Reply {

@@ -300,7 +300,7 @@ fault_codes! {
     Remedy:
     /// Check the Service's selector, and the readiness of its pods.
     NoEndpoints: Remark, 30;
-    /// A Service has ready pods, but none of its ports leads to one, so clients get no answer.
+    /// A Service has ready pods, but kube-proxy leads none of its ports to one, so clients get no answer.
     Remedy:
     /// Make each named `targetPort` match the name of a container's port.
     NoTargetPort: Remark, 30;

@@ -55,7 +55,7 @@ pub(super) fn check(node: &Node, faults: &mut Vec<Fault>) {
         } else if let Some(message) = snapshot.config.as_ref().and_then(|config| unserved_request(service, config)) {
             faults.push(Fault::new(FaultCode::RequestNotServed, "Service", key, message));
         }
-        if lacks_target_ports(service, snapshot.cluster.endpoints_of(key)) {
+        if snapshot.host.observes_proxy && lacks_target_ports(service, snapshot.cluster.endpoints_of(key)) {
             let message = "no port has an endpoint; check that the pods declare each named targetPort";
             faults.push(Fault::new(FaultCode::NoTargetPort, "Service", key, message));
         }
@@ -69,7 +69,7 @@ pub(super) fn check(node: &Node, faults: &mut Vec<Fault>) {
 /// Whether a Service has ready pods that serve none of its ports. A single spare port is common, and harms no client.
 fn lacks_target_ports(service: &Service, endpoints: &[Endpoint]) -> bool {
     let is_served = |port| endpoints.iter().any(|endpoint| endpoint.serves(port));
-    !service.ports.is_empty()
+    !service.port_names.is_empty()
         && endpoints.iter().any(|endpoint| endpoint.usable)
         && !service.port_names.iter().any(is_served)
 }

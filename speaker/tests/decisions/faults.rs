@@ -8,11 +8,11 @@ use ferrolb_api::EventReason;
 use ferrolb_config::{ConfigMapData, ObjectRef, Resources};
 use ferrolb_fib::links::{Change, Link, Links};
 use ferrolb_gossip::{BgpFamilies, Facts};
-use ferrolb_source::{Event, ObjectKey};
+use ferrolb_source::{Event, ObjectKey, PortNames};
 use ferrolb_speaker::admin::{BfdSession, Bgp, BgpFamily, BgpPeer, BgpSession, Fault, FaultCode};
 use ferrolb_speaker::faults::{self, DriverState, FaultList, Sysctls};
-use ferrolb_speaker::node::{Node, Observation, Time};
-use ferrolb_speaker::plan::{explain, find_service, unannounced_addresses};
+use ferrolb_speaker::node::{Input, Node, Observation, Time};
+use ferrolb_speaker::plan::{HostState, explain, find_service, unannounced_addresses};
 use proptest::prelude::*;
 use serde_json::json;
 
@@ -50,7 +50,7 @@ pub(crate) fn events(node: &Node) -> Vec<Event> {
 /// The reason in a node's event `announceFailed`.
 pub(crate) fn announce_failed(world: &World, me: &str) -> Option<String> {
     let (mut node, _) = world.machine(me, start());
-    node.handle(start(), ferrolb_speaker::node::Input::Host(world.host.clone()));
+    node.handle(start(), Input::Host(world.host.clone()));
     let event = events(&node).into_iter().find(|event| event.reason == EventReason::AnnounceFailed)?;
     Some(event.message.split_once(": ").unwrap().1.to_owned())
 }
@@ -405,16 +405,25 @@ fn a_legacy_config_map_is_named_while_it_is_in_force_beside_resources() {
 
 #[test]
 fn a_service_whose_pods_serve_none_of_its_ports_does_not_look_healthy() {
-    let is_reported = |slice_ports: &str, is_ready: bool| {
+    let is_reported = |slice_ports: &str, is_ready: bool, observes_proxy: bool, is_for_kube_proxy: bool| {
         let mut world = World::new();
         world.edit("ports: [{name: http, port: 80}, {name: spare, port: 9100}]");
+        if !is_for_kube_proxy {
+            Arc::make_mut(world.cluster.services.get_mut(&web()).unwrap()).port_names = PortNames::default();
+        }
         let slice = format!("[{{addresses: [10.244.0.1], conditions: {{ready: {is_ready}}}}}], ports: {slice_ports}");
         world.cluster.endpoints.insert(web(), Arc::new(endpoints(&slice)));
-        faults_of(&world.machine("node-a", start()).0).iter().any(|fault| fault.code == FaultCode::NoTargetPort)
+
+        let now = start();
+        let (mut node, _) = world.machine("node-a", now);
+        node.handle(now, Input::Host(HostState { observes_proxy, ..HostState::default() }));
+        faults_of(&node).iter().any(|fault| fault.code == FaultCode::NoTargetPort)
     };
-    assert!(is_reported("[]", true));
-    assert!(!is_reported("[{name: http, port: 8080}]", true));
-    assert!(!is_reported("[]", false));
+    assert!(is_reported("[]", true, true, true));
+    assert!(!is_reported("[{name: http, port: 8080}]", true, true, true));
+    assert!(!is_reported("[]", false, true, true));
+    assert!(!is_reported("[]", true, false, true), "a plain host needs no ports in its slices");
+    assert!(!is_reported("[]", true, true, false), "another proxy serves the Service");
 }
 
 #[test]

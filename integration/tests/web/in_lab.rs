@@ -21,6 +21,7 @@ apiVersion: discovery.k8s.io/v1
 kind: EndpointSlice
 metadata: {name: 'NAME', namespace: default, labels: {kubernetes.io/service-name: 'NAME'}}
 addressType: IPv4
+ports: [{port: 8080}]
 endpoints: [{addresses: [10.244.1.2], nodeName: node-1}]
 ";
 /// BFD is slow enough for a busy machine.

@@ -170,7 +170,8 @@ fn neither_a_killed_speaker_nor_a_saved_ruleset_keeps_the_address() {
     reaches(&plane, "node-1", "TCP", PORT, "node-2");
 
     // Without its timeouts, the copy is as it would be right after a boot.
-    plane.shell("node-1", "nft flush ruleset; sed '/timeout/d; s/ expires [0-9a-z]*//' saved | nft --file -").unwrap();
+    let load = "nft flush ruleset; sed '/timeout/d; /gc-interval/d; s/ expires [0-9a-z]*//' saved | nft --file -";
+    plane.shell("node-1", load).unwrap();
     reaches(&plane, "node-1", "TCP", PORT, "node-2");
     answers_ping(&plane, ADDRESSES[0]);
 

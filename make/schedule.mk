@@ -28,6 +28,8 @@ OTHER_TESTS = $(sort $(filter-out $(KUBERNETES_TESTS),$(ALL_TESTS)))
 NETWORK_TESTS = interop lab netns scenarios
 UNIT_TESTS = $(filter-out end_to_end fuzz simulation $(NETWORK_TESTS),$(OTHER_TESTS))
 VARIANTS = $(shell grep '^[a-z]' integration/variants.txt)
+# This test runs after all rows. It limits a pause that lasts until the pods of FRR-K8s have started, which takes twice as long beside them.
+NEEDS_IDLE_MACHINE = migration::losses::with_both_and_an_address_on_each_node
 # $(call WITHOUT_KUBERNETES,PROGRAMS,MORE TARGETS)
 WITHOUT_KUBERNETES = env FERROLB_WITHOUT_KUBERNETES=1 $(RUN) $(1:%=--test %) $2 -- --skip with_kubernetes:: $(VARIANTS:%=--skip %) --show-output
 # $(call WITH_KUBERNETES,PROGRAMS,FILTER)
@@ -45,6 +47,7 @@ schedule:
 	@GOGC=300 $(MAKE) --no-print-directory --jobs --keep-going TIERS='$(TIERS)' rows; \
 	  made=$$?; $(STEP) --summary && exit $$made
 rows: $(ROWS)
+	@$(if $(filter test-cluster,$(TIERS)),$(STEP) idle-machine $(call WITH_KUBERNETES,cluster,$(NEEDS_IDLE_MACHINE)); true)
 
 part-packages:
 	@[ "$$(id -u)" -ne 0 ] || lab/setup.sh bgp ndisc6 hosts $(if $(filter row-cluster,$(ROWS)),cluster browser compare) || $(SKIPPING)
@@ -66,7 +69,7 @@ row-short: part-tests
 	$(STEP) documentation $(call WITHOUT_KUBERNETES,,--doc); \
 	$(STEP) short-runs $(IN_IDLE_TIME) $(call WITHOUT_KUBERNETES,fuzz simulation); true
 row-cluster: part-packages part-kubernetes part-programs
-	@$(STEP) cluster $(call WITH_KUBERNETES,cluster) --test-threads=2; true
+	@$(STEP) cluster $(call WITH_KUBERNETES,cluster) --test-threads=2 $(NEEDS_IDLE_MACHINE:%=--skip %); true
 # Beside the cluster's tests, there is room for one more row that needs the processor in time.
 row-api-server: part-tests $(filter row-labs,$(ROWS))
 	@$(STEP) api-server $(call WITH_KUBERNETES,apiserver consistency); \

@@ -135,7 +135,7 @@ fn the_choices_are_those_of_the_rules_of_nftables() {
     }
 }
 
-/// This needs a kube-proxy that writes its rules within the speaker's limit of 2 s, so it does not run in CI or beside a heavy test.
+/// This needs a kube-proxy that writes its rules before the client gives up, so it does not run in CI or beside a heavy test.
 #[test]
 fn each_of_a_hundred_new_services_answers_its_first_connection() {
     let _load = heavy_load();

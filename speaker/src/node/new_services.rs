@@ -7,13 +7,17 @@
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::time::Duration;
 
-use ferrolb_source::{Cluster, ObjectKey};
+use ferrolb_source::{Cluster, ObjectKey, Service};
 use serde::{Deserialize, Serialize};
 
 use super::first_endpoints::PROXY_WITHIN;
 use super::time::Time;
 use crate::plan::Snapshot;
+
+/// The longest wait for a test packet to pass. kube-proxy pauses for a second between two syncs, and a change may just miss one.
+const SERVED_WITHIN: Duration = Duration::from_secs(5);
 
 /// The new Services, each with the end of its wait; `None`: it has had no endpoint yet.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -46,7 +50,9 @@ impl NewServices {
         self.0.retain(|key, _| after.services.get(key).is_some_and(|service| !service.ingress.is_empty()));
         for (key, until) in &mut self.0 {
             if has_pod(after, key) {
-                until.get_or_insert(now + PROXY_WITHIN);
+                // Without a test packet the wait always runs out, so it must be short.
+                let is_tested = after.services.get(key).is_some_and(|service| gets_test_packets(service));
+                until.get_or_insert(now + if is_tested { SERVED_WITHIN } else { PROXY_WITHIN });
             }
         }
     }
@@ -72,6 +78,11 @@ impl NewServices {
     pub(super) fn waiting(&self) -> BTreeSet<ObjectKey> {
         self.0.iter().filter(|(_, until)| until.is_some()).map(|(key, _)| key.clone()).collect()
     }
+}
+
+fn gets_test_packets(service: &Service) -> bool {
+    let is_for_kube_proxy = !service.port_names.is_empty();
+    is_for_kube_proxy && !service.has_source_ranges && service.ports.iter().any(|port| port.protocol != "SCTP")
 }
 
 fn has_pod(cluster: &Cluster, service: &ObjectKey) -> bool {

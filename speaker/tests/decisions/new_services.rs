@@ -53,7 +53,25 @@ fn worlds() -> [World; 2] {
 }
 
 #[test]
-fn a_new_service_waits_for_kube_proxy_for_at_most_two_seconds() {
+fn a_new_service_waits_longer_only_if_a_test_packet_can_end_the_wait() {
+    for (spec, seconds) in [
+        ("ports: [{port: 80}]", 5),
+        ("ports: [{port: 80, protocol: SCTP}]", 2),
+        ("ports: [{port: 80}], loadBalancerSourceRanges: [192.0.2.0/24]", 2),
+    ] {
+        let mut world = World::new();
+        world.edit(spec);
+        let (mut node, now) = after(world, true, &[absent, complete]);
+        let end = now + Duration::from_secs(seconds);
+        node.handle_deadline(end.checked_sub(Duration::from_millis(1)).unwrap());
+        assert!(!announces(&node), "{spec}");
+        node.handle_deadline(end);
+        assert!(announces(&node), "{spec}");
+    }
+}
+
+#[test]
+fn a_new_service_without_ports_waits_for_kube_proxy_for_at_most_two_seconds() {
     for states in [&[absent, complete][..], &[absent, without_pods, complete], &[shared_without_pods, complete]] {
         for world in worlds() {
             let (mut node, now) = after(world, true, states);
